@@ -64,7 +64,8 @@ export function openBucket(
   { bytesPerSecond = 0, dataDir = "." } = {},
 ): OpenBucket {
   const thread = new BucketThread({ url, bytesPerSecond, dataDir }, source);
-  const calling = (method: BucketMethod) => (...args: unknown[]) => thread.call(method, { args });
+  const calling = (method: BucketMethod) => <Result>(...args: unknown[]) =>
+    thread.call<Result>(method, { args });
   return {
     url,
     put: (name, body, options) =>
@@ -110,7 +111,7 @@ class BucketThread {
     this.#source = source;
   }
 
-  async call(method: BucketMethod, request: Request): Promise<any> {
+  async call<Result>(method: BucketMethod, request: Request): Promise<Result> {
     if (this.#isClosed) throw new ObjectStoreError("unavailable", "the bucket is closed");
     const id = this.#nextId++;
     const call: Call = { ...request, ...Promise.withResolvers() };
@@ -120,7 +121,7 @@ class BucketThread {
       (error) => this.#end(`the bucket's thread can't start: ${error.message}`),
     );
     try {
-      return await call.promise;
+      return await call.promise as Result;
     } finally {
       this.#calls.delete(id);
       clearTimeout(call.timer);

@@ -15,7 +15,12 @@ import {
 } from "../storage/mod.ts";
 import { sleep } from "../world/clock.ts";
 import { DIRECT_BLOCK_BYTES } from "../world/disk.ts";
-import { type ObjectBytes, type ObjectStore, ObjectStoreError } from "../world/object_store.ts";
+import {
+  type ObjectBody,
+  type ObjectBytes,
+  type ObjectStore,
+  ObjectStoreError,
+} from "../world/object_store.ts";
 import { RealClock } from "../world/real/clock.ts";
 import { DirectoryStore } from "../world/real/directory_store.ts";
 import type { BucketMethod, BucketSettings, FromBucket, ToBucket } from "./bucket_thread.ts";
@@ -69,12 +74,13 @@ class BucketWorker {
   }
 
   async #call(
+    // deno-lint-ignore no-explicit-any -- the other thread sends the arguments that belong to the method
     { args, id, method }: { id: number; method: BucketMethod; args: any[] },
   ): Promise<unknown> {
     const { crc32c, readFile, store } = await this.#opened;
-    const put = (name: string, body: any, options?: { isCreateOnly?: boolean }) =>
+    const put = (name: string, body: ObjectBody, options?: { isCreateOnly?: boolean }) =>
       store.put(name, this.#limited(body), options);
-    if (method === "put") return await put(args[0], this.#stream(id), args[1]);
+    if (method === "put") return await put(args[0], this.#stream<Uint8Array>(id), args[1]);
     if (method === "lifecycleRules") return await store.lifecycleRules?.(args[0]) ?? [];
     if (method === "review") return await store.review?.(args[0]) ?? [];
     if (method === "deleteVersions") return await store.deleteVersions?.(args[0]);
@@ -103,7 +109,7 @@ class BucketWorker {
     return new S3Store(this.#settings.url, { clock: this.#clock, crc32c, environment });
   }
 
-  async *#stream(id: number): AsyncGenerator<unknown> {
+  async *#stream<Item>(id: number): AsyncGenerator<Item> {
     for (;;) {
       const next = await new Promise<IteratorResult<unknown> | null>((resolve) => {
         this.#waiting.set(id, resolve);
@@ -112,13 +118,13 @@ class BucketWorker {
       this.#waiting.delete(id);
       if (next === null) throw new Error("the body has failed");
       if (next.done) return;
-      yield next.value;
+      yield next.value as Item;
     }
   }
 
-  async *#limited(body: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  async *#limited(body: ObjectBody): AsyncGenerator<Uint8Array> {
     const bytesPerMs = this.#settings.bytesPerSecond / 1000;
-    for await (const piece of body) {
+    for await (const piece of body instanceof Uint8Array ? [body] : body) {
       if (bytesPerMs > 0) {
         const nowMs = this.#clock.nowMs(), waitMs = Math.max(0, this.#nextPieceMs - nowMs);
         this.#nextPieceMs = nowMs + waitMs + piece.length / bytesPerMs;
@@ -141,4 +147,5 @@ function serveCalls(scope: WorkerScope): void {
 }
 
 lowerPriority();
+// Unchecked cast: the project is compiled with the globals of the main thread.
 serveCalls(self as unknown as WorkerScope);

@@ -1,5 +1,6 @@
 import assert, { deepStrictEqual, throws } from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
+import { fake } from "../tests/helpers/fake.ts";
 import { makeCertificates } from "../tests/cluster/certificates.ts";
 import { inFolder, testThatNeeds } from "../tests/helpers/world/mod.ts";
 import { secureContextOf } from "../world/real/secured_connection.ts";
@@ -31,7 +32,7 @@ Deno.test("CertificateWatch warns each day of the last thirty, until another cer
   const watch = new CertificateWatch({
     clock,
     endMs: () => endMs,
-    logger: { log } as unknown as Logger,
+    logger: fake<Logger>({ log }),
   });
   watch.start();
   await clock.runFor(63.5 * DAY_MS);

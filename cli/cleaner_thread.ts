@@ -9,7 +9,7 @@ import type { WorkerSource } from "./workers.ts";
 
 /** Starts a worker. It takes one call at a time. After an error, or `close()`, all calls are rejected. */
 export function startCleanerThread(source: WorkerSource): CleanerThread {
-  let waiting: PromiseWithResolvers<any> | null = null;
+  let waiting: PromiseWithResolvers<unknown> | null = null;
   let failure: Error | null = null;
   /** Goes to the worker and back. New memory for each call would make the node's thread collect garbage all the time. */
   let memory = new ArrayBuffer(0);
@@ -29,7 +29,7 @@ export function startCleanerThread(source: WorkerSource): CleanerThread {
     };
     return worker;
   });
-  const calling = (name: string) => async (request: object) => {
+  const calling = (name: string) => async <Reply>(request: object) => {
     const worker = await started;
     if (failure !== null) throw failure;
     waiting = Promise.withResolvers();
@@ -40,7 +40,7 @@ export function startCleanerThread(source: WorkerSource): CleanerThread {
       bytes.set(request.bytes);
       worker.postMessage({ name, request: { ...request, bytes } }, [memory]);
     } else worker.postMessage({ name, request });
-    return await waiting.promise;
+    return await waiting.promise as Reply;
   };
   started.catch(fail);
   return {

@@ -17,6 +17,7 @@ function serveCalls(scope: WorkerScope): void {
   const cleaner = new Cleaner();
   // An error ends the worker, and its owner hears of that.
   scope.onmessage = ({ data: { name, request } }) => {
+    // Unchecked cast: the other thread sends the request that belongs to the name.
     const reply = cleaner[name](request as never);
     const memory = request.bytes?.buffer;
     const moved = reply && "records" in reply ? [reply.records.bytes.buffer] : [];
@@ -25,4 +26,5 @@ function serveCalls(scope: WorkerScope): void {
 }
 
 lowerPriority();
+// Unchecked cast: the project is compiled with the globals of the main thread.
 serveCalls(self as unknown as WorkerScope);

@@ -10,7 +10,7 @@ import {
   pathOf,
   withSubcommands,
 } from "./common/mod.ts";
-import { findFreePorts } from "./local/mod.ts";
+import { findFreePorts } from "../tools/local/mod.ts";
 import { makeProgram, runProgram } from "./program.ts";
 import { positionsTable } from "./shell/group_commands.ts";
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { findFreePorts } from "../cli/local/mod.ts";
+import { findFreePorts } from "../tools/local/mod.ts";
 import { readLines } from "../world/mod.ts";
 import { VERSION } from "../cli/version.ts";
 import { buildShim, exists } from "../ffi/build.ts";

@@ -301,6 +301,7 @@ export class DurableRaftLog {
 
   #record<T extends RecordType>(type: T, fields: FieldsOf<T>): Uint8Array {
     const writer = this.#writer.clear().u8(TYPES.indexOf(type) + 1);
+    // Unchecked cast: TypeScript can't relate a tag to the fields of that tag.
     RECORDS[type].write(writer, fields as never);
     return writer.view;
   }

@@ -54,6 +54,7 @@ const FIELDS: { readonly [T in Message["type"]]: Field<FieldsOf<Extract<Message,
     VoteReply: struct({ preVote: bool, granted: bool }),
     AppendRequest: struct({
       ...{ prevIndex: u64, prevTerm: u64, committed: u64 },
+      // Unchecked cast: indexes are not sent. `checkedEntries()` adds them.
       entries: list(ENTRY) as unknown as Field<readonly Entry[]>,
     }),
     AppendReply: struct({ rejected: bool, index: u64, hintIndex: u64, hintTerm: u64 }),
@@ -88,6 +89,7 @@ export function encodeMessage(message: Message): Uint8Array {
   const writer = new ByteWriter(64 + payloadBytes(message));
   writer.u8(FORMAT).u8(TYPES.indexOf(message.type) + 1);
   writer.u32(message.from).u32(message.to).u64(message.term);
+  // Unchecked cast: TypeScript can't relate a tag to the fields of that tag.
   FIELDS[message.type].write(writer, message as never);
   return writer.view;
 }

@@ -303,6 +303,16 @@ Deno.test("House rules find local paths and hosts of package registries in any t
   }
 });
 
+Deno.test("House rules forbid a cast that the compiler can't check, unless it has a reason", () => {
+  const broken = (code: string) =>
+    rulesBroken(plant("storage/log_test.ts", `import "./log.ts";\n${code}`));
+  for (const code of ["f({} as unknown as Log);", "f({} as never);"]) {
+    assert.deepEqual(broken(code), ["no-unchecked-cast storage/log_test.ts"]);
+    assert.deepEqual(broken(`// Unchecked cast: invalid input.\n${code}`), []);
+  }
+  assert.deepEqual(broken("f(x as Log, y as unknown);"), []);
+});
+
 const GROWING = `class Job {
   #words = [0];
   #end = 0;

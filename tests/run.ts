@@ -26,7 +26,9 @@ import {
   totalOf,
   withStatus,
 } from "./runner/results.ts";
+import type { Step } from "./runner/step.ts";
 import {
+  CHECKS,
   CLUSTER_FILES,
   isSimulated,
   largeFiles,
@@ -39,8 +41,12 @@ import {
 import { TestRun } from "./runner/test_run.ts";
 
 const SUITES: Readonly<Record<string, (run: TestRun) => Promise<TestResult[]>>> = {
-  unit: (run) => runUnitTestsAnd(run, []),
-  short: (run) => runUnitTestsAnd(run, SHORT_FILES),
+  unit: (run) => run.step(unitStep()),
+  ok: (run) => runUnitTestsBeside(run, CHECKS),
+  short: async (run) => {
+    await runUnitTestsBeside(run, [TYPES]);
+    return await runFiles(run, SHORT_FILES);
+  },
   all: (run) => runFiles(run, largeFiles().filter((file) => !SHORT_FILES.includes(file))),
   cluster: (run) => runFiles(run, CLUSTER_FILES),
   "cluster:long": (run) => {
@@ -53,11 +59,9 @@ const SUITES: Readonly<Record<string, (run: TestRun) => Promise<TestResult[]>>> 
   gate: runGate,
 };
 
-async function runUnitTestsAnd(run: TestRun, files: readonly string[]): Promise<TestResult[]> {
-  // With wrong types, the errors of the tests would only hide the cause.
-  if (withStatus(await run.step(TYPES), "failed").length > 0) return run.results;
-  await run.step(unitStep());
-  return await runFiles(run, files);
+async function runUnitTestsBeside(run: TestRun, checks: readonly Step[]): Promise<TestResult[]> {
+  await Promise.all([...checks, unitStep()].map((step) => run.step(step)));
+  return run.results;
 }
 
 async function runFiles(run: TestRun, files: readonly string[]): Promise<TestResult[]> {

@@ -28,7 +28,7 @@ export class ExactNumber {
   }
 
   toJSON(): unknown {
-    return (JSON as unknown as { rawJSON: (text: string) => unknown }).rawJSON(this.#text);
+    return (JSON as JSON & { rawJSON: (text: string) => unknown }).rawJSON(this.#text);
   }
 }
 

@@ -24,6 +24,7 @@ type Plain = "bool" | "string" | "u32" | "u64" | "u8" | "uuid";
 /** A field that {@link ByteWriter} has. */
 function plain<Name extends Plain>(name: Name): Field<ReturnType<ByteReader[Name]>> {
   return {
+    // Unchecked cast: TypeScript can't relate a method's name to its parameter.
     write: (out, value) => out[name](value as never),
     read: (from) => from[name]() as ReturnType<ByteReader[Name]>,
   };

@@ -1,4 +1,5 @@
 import { deepStrictEqual, rejects } from "node:assert/strict";
+import { fake } from "../../tests/helpers/fake.ts";
 import type { WalrusClient } from "../../client/mod.ts";
 import type { ClusterProblem } from "../../server/sessions/http/api.ts";
 import { type Output, painterFor } from "../common/mod.ts";
@@ -15,17 +16,17 @@ async function check(
   withinMs = 0,
   options: Partial<CheckOptions> = {},
 ): Promise<[code: number, said: string]> {
-  const client = {
+  const client = fake<WalrusClient>({
     http: () => {
       const problems = answers.shift()!;
       if (problems instanceof Error) return Promise.reject(problems);
       const cluster = { nodes: [{}, {}], problems, segmentCount: 3, topicCount: 1 };
       return Promise.resolve({ ...cluster, backgroundJobs: JOBS });
     },
-  } as unknown as WalrusClient;
+  });
   let said = "";
   const out = (text: string) => void (said += text);
-  const output = { out, paint: painterFor(false) } as unknown as Output;
+  const output = fake<Output>({ out, paint: painterFor(false) });
   const endMs = performance.now() + withinMs;
   const { signal } = new AbortController();
   return [await checkCluster(client, { ...options, endMs, output, signal }), said];

@@ -1,4 +1,5 @@
 import { deepStrictEqual, rejects, throws } from "node:assert/strict";
+import { fake } from "../../tests/helpers/fake.ts";
 import { type Output, UsageError } from "../common/mod.ts";
 import { messagePrinter } from "./message_format.ts";
 import { sourceOf } from "./put_source.ts";
@@ -22,7 +23,7 @@ Deno.test("sourceOf() with --json reads what tail --json and dump --json print",
     Uint8Array.from(text === "\xff" ? [0xff] : new TextEncoder().encode(text))
   );
   let printed = "";
-  const output = { out: (text: string) => printed += text } as unknown as Output;
+  const output = fake<Output>({ out: (text: string) => printed += text });
   const print = messagePrinter(output, { json: true });
   for (const [offset, bytes] of messages.entries()) print({ value: bytes, offset });
   const read = async (text: string) => {

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../tests/helpers/fake.ts";
 import { silentJobs } from "../../tests/helpers/silent_jobs.ts";
 import { SeededRandom, SimClock } from "../../tests/sim/world/mod.ts";
 import { type BrokerParts, ClusterBroker } from "./cluster_broker.ts";
@@ -42,7 +43,7 @@ class Behind {
   constructor({ isAutoCreateForText = false, autoCreatePartitions = 1 } = {}) {
     this.state.apply(creation(), []);
     const topicsVersion = () => this.topicsVersion;
-    const metadata = {
+    const metadata = fake<Metadata>({
       state: this.state,
       get topicsVersion() {
         return topicsVersion();
@@ -59,17 +60,17 @@ class Behind {
         this.#learn();
         return Promise.resolve();
       },
-    } as unknown as Metadata;
+    });
     const config = {
       replicationFactor: 1,
       autoCreateTopics: autoCreatePartitions > 0,
       numPartitions: autoCreatePartitions || 1,
       isAutoCreateForText,
     };
-    this.broker = new ClusterBroker({
+    this.broker = new ClusterBroker(fake<BrokerParts>({
       jobs: silentJobs(this.clock),
       settings: new NodeSettings(config as NodeConfig, metadata),
-      imports: () => null,
+      imports: () => ({}),
       clock: this.clock,
       random: new SeededRandom("behind"),
       metadata,
@@ -101,7 +102,7 @@ class Behind {
           return Promise.resolve(found);
         },
       },
-    } as unknown as BrokerParts);
+    }));
   }
 
   #learn(): void {

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../tests/helpers/fake.ts";
 import { LeaderCounts } from "../metadata/leader_counts.ts";
 import type { MetadataState } from "../metadata/mod.ts";
 import { UsableNodes } from "./usable_nodes.ts";
@@ -10,14 +11,14 @@ Deno.test("UsableNodes has a silent node only if others could have taken over wh
     leads.add(leader);
     return { segments: [{ leader, replicas, count: null }] };
   };
-  const state = {
+  const state = fake<MetadataState>({
     leads,
     // Nobody can take over from node 4: no other node has its messages.
     partitions: new Map([["a", lead(3, [1, 2, 3])], ["b", lead(4, [4])], [
       "c",
       lead(5, [1, 2, 5]),
     ]]),
-  } as unknown as MetadataState;
+  });
   const lost = [3, 4, 6];
   const nodes = new UsableNodes({
     clock: { nowMs: () => nowMs },

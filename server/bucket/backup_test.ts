@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../tests/helpers/fake.ts";
 import { loopbackPeers } from "../../tests/helpers/rpc/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import { Backup, type BackupParts } from "./backup.ts";
@@ -15,14 +16,14 @@ async function rateOf({ appended, asked }: { appended: number; asked: number }):
   const clock = new SimClock();
   const locate = (from: number) => Promise.resolve({ to: from + 1, lengthBytes: 2 * MB });
   let spreadMs = 0;
-  const backup = new Backup({
+  const backup = new Backup(fake<BackupParts>({
     ...{ clock, nodeId: 1, nodeEpoch: crypto.randomUUID(), folder: "c" },
     logs: { get: () => ({ endPosition: 500, damage: [], locate }) },
     buildObject: async ({ steps }: ObjectPlan) => {
       for await (const [step] of steps) if (step && "frames" in step) spreadMs = step.spreadMs!;
     },
     meter: { peakBytesPerSecond: appended * MB },
-  } as unknown as BackupParts);
+  }));
   const peers = loopbackPeers(() => backup.endpoints);
   const id = { partition: "t", bornSegment: 1, segment: 1, baseOffset: 0, generation: 0 };
   const startMs = clock.nowMs();

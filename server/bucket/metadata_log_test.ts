@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../tests/helpers/fake.ts";
 import { creation, sealing } from "../../tests/helpers/metadata/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import { encodeCommand, encodeSnapshot, MetadataMachine } from "../metadata/mod.ts";
@@ -24,7 +25,7 @@ async function pausesOfSnapshot(commands: number): Promise<number> {
   };
   const turns = Object.assign(new SimClock().turns, { next });
   const context = { clock: { turns }, machine, metadata: { state } };
-  const log = new MetadataLog(context as unknown as BackupContext), before = encodeSnapshot(state);
+  const log = new MetadataLog(fake<BackupContext>(context)), before = encodeSnapshot(state);
   const snapshot = await log.begin(0);
   assert.equal(snapshot.index, 1);
   assert.deepEqual(snapshot.object, encodeSnapshotObject(before));

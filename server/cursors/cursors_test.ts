@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../tests/helpers/fake.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import { MemoryBudget } from "../common/mod.ts";
 import { type Command, MetadataState } from "../metadata/mod.ts";
@@ -26,10 +27,10 @@ Deno.test("Cursors.refresh() ends if a recovery loses moves after their end was 
     count: 0,
     transactions: NO_TRANSACTIONS,
   }, { highWatermark: 0 }];
-  const routes = {
+  const routes = fake<Routes>({
     memory: new MemoryBudget(new SimClock()),
     partitionNow: (topic: string) => state.partitions.get(topic),
-    mustFindPartition: (topic: string) => Promise.resolve(state.partitions.get(topic)),
+    mustFindPartition: (topic: string) => Promise.resolve(state.partitions.get(topic)!),
     nowMs: () => 0,
     topicIds: { of: () => "" },
     mayMissTombstones: () => false,
@@ -41,7 +42,7 @@ Deno.test("Cursors.refresh() ends if a recovery loses moves after their end was 
       assert.ok(replies.length > 0, "it fetches again and again");
       return Promise.resolve(replies.shift());
     },
-  } as unknown as Routes;
+  });
   const cursors = new Cursors({ routes });
   await cursors.refresh();
   assert.deepEqual(cursors.of(state.partitions.get("t")!), new Map());

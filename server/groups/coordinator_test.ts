@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../tests/helpers/fake.ts";
 import { type KeyedMessage, keyedMessagesOf } from "../../tests/helpers/keyed_messages.ts";
 import { noStorageQuotas } from "../../tests/helpers/no_storage_quotas.ts";
 import { loopbackPeers } from "../../tests/helpers/rpc/mod.ts";
@@ -41,7 +42,7 @@ const JOIN: JoinRequest = {
 };
 
 const TOPIC_ID = "00000000-0000-5000-8000-000000000001";
-const TOPIC = { name: "t", partitions: [{}] } as unknown as TopicInfo;
+const TOPIC = fake<TopicInfo>({ name: "t", partitions: [{}] });
 
 /** Two nodes and the topic of cursors, without disks and network. */
 class Pair {
@@ -92,7 +93,7 @@ class Pair {
     });
     /** An append is on its way until this resolves. */
     const node = { awaits: Promise.resolve(), table };
-    const routes = {
+    const routes = fake<Routes>({
       nodeId,
       partitionNow,
       isDeleted: ({ bornSegment }: { bornSegment: number }) => bornSegment < this.bornSegment,
@@ -108,8 +109,8 @@ class Pair {
           return this.#led(this.#open.number, node);
         },
       },
-    } as unknown as Routes;
-    const cursors = {
+    });
+    const cursors = fake<Cursors>({
       table,
       refresh: async () => {
         await Promise.resolve();
@@ -123,7 +124,7 @@ class Pair {
           .filter(({ partition }) => partition.bornSegment === this.bornSegment);
         return new Map(living.map((place) => [place.partition.name, place]));
       },
-    } as unknown as Cursors;
+    });
     const coordinator: GroupCoordinator = new GroupCoordinator({
       ...{ routes, cursors, clock: this.clock, random: new SeededRandom(`${nodeId}`) },
       logger: silentLogger,

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../tests/helpers/fake.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import { silentLogger } from "../../world/mod.ts";
 import type { CursorTable } from "../cursors/mod.ts";
@@ -10,7 +11,7 @@ async function isEvicted(bytesMax: number): Promise<boolean> {
   const clock = new SimClock(), shares = new Shares(bytesMax);
   shares.add("carol", 1000);
   const names = new Map([["idle", { owner: "carol", bytes: 1000, usedAt: 0 }]]);
-  const table = { shares, names, places: () => [].values() } as unknown as CursorTable;
+  const table = fake<CursorTable>({ shares, names, places: () => [].values() });
   let isForgotten = false;
   const groups = new GroupShares({
     clock,
@@ -41,7 +42,7 @@ Deno.test("GroupShares evicts no group that commits during the search", async ()
     ),
   );
   const places = () => names.keys().map((cursor) => ({ cursor, note: null }));
-  const table = { shares, names, places, placeOf: () => undefined } as unknown as CursorTable;
+  const table = fake<CursorTable>({ shares, names, places, placeOf: () => undefined });
   const evicted: string[] = [];
   const groups = new GroupShares({
     clock,

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { RE2JS } from "re2js";
+import { fake } from "../../tests/helpers/fake.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import type { TopicInfo } from "../metadata/mod.ts";
 import { GroupError } from "./group_error.ts";
@@ -10,7 +11,7 @@ function scene(names: readonly string[]) {
   const topics = new Map<string, TopicInfo>();
   const source = { state: { topics }, topicsVersion: 0 };
   const add = (name: string) => {
-    topics.set(name, { name, partitions: [{}] } as unknown as TopicInfo);
+    topics.set(name, fake<TopicInfo>({ name, partitions: [{}] }));
     source.topicsVersion++;
   };
   for (const name of names) add(name);

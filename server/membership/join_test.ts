@@ -1,4 +1,6 @@
 import assert from "node:assert/strict";
+import type { Command } from "../metadata/mod.ts";
+import { fake } from "../../tests/helpers/fake.ts";
 import { type RaftNode, RaftTimeoutError } from "../../raft/mod.ts";
 import { RefusedError, UnavailableError } from "../common/mod.ts";
 import {
@@ -39,19 +41,20 @@ function refusal(code: keyof typeof RefusalCode) {
 function setUp(members: number[], registered: NodeInfo[], visit: Error = refusal("notNow")) {
   const done: string[] = [];
   const nodes = new Map(registered.map((node) => [node.id, node]));
-  const raft = {
+  const raft = fake<RaftNode>({
     status: { config: { voters: members, learners: [] } },
     addLearner: (id: number) => Promise.resolve(void done.push(`add learner ${id}`)),
-  } as unknown as RaftNode;
-  const metadata = {
+  });
+  const metadata = fake<Metadata>({
     state: { nodes },
     refresh: () => Promise.resolve(),
-    propose: ({ kind, ...node }: NodeInfo & { kind: string }) => {
+    propose: (command) => {
+      const { kind, ...node } = command as Command & NodeInfo;
       done.push(kind);
       nodes.set(node.id, node);
       return Promise.resolve();
     },
-  } as unknown as Metadata;
+  });
   const visited = { then: () => {} };
   const peers = {
     callAddress: () => {

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../tests/helpers/fake.ts";
 import type { RaftNode } from "../../raft/mod.ts";
 import { silentJobs } from "../../tests/helpers/silent_jobs.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
@@ -29,13 +30,13 @@ function setUp(fields: Partial<NodeInfo> = {}) {
   const raft = {
     isLeader: true,
     status: { leader: 1, config, progress, committed: 100 },
-    promote: (id: number, options: { isWanted: () => boolean }) => {
+    promote: (id: number, options: { isWanted?: () => boolean }) => {
       promoted.push(id);
-      isWanted = options.isWanted;
+      isWanted = options.isWanted!;
       config.learners = config.learners.filter((learner) => learner !== id);
       return Promise.resolve();
     },
-    replaceVoters: ({ demote }: { demote: number[] }) => {
+    replaceVoters: ({ demote }: { demote: readonly number[] }) => {
       config.voters = config.voters.filter((id) => !demote.includes(id));
       return Promise.resolve();
     },
@@ -43,13 +44,13 @@ function setUp(fields: Partial<NodeInfo> = {}) {
   const silent = new Map<number, number>([[3, 60_000]]);
   const membership = new Membership({
     jobs: silentJobs(clock),
-    raft: raft as unknown as RaftNode,
-    metadata: {
+    raft: fake<RaftNode>(raft),
+    metadata: fake<Metadata>({
       state,
       propose: (command: Command) => Promise.resolve(apply(command)),
-    } as unknown as Metadata,
+    }),
     clock,
-    logger: { log } as never,
+    logger: fake({ log }),
     self: { ...nodeInfo(1), ...fields },
     versionOf: (node) => node === 3 ? 1 : 2,
     newestFormat: NEXT,

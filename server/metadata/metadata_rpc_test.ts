@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../tests/helpers/fake.ts";
 import { decodeMessage, encodeMessage, type RaftNode } from "../../raft/mod.ts";
 import { PROTOCOL_VERSION } from "../rpc/mod.ts";
 import { type Metadata, serveMetadata } from "./metadata.ts";
@@ -11,8 +12,8 @@ Deno.test("The raft handler drops only durability claims from another disk with 
       heard.push(`${from} ${decodeMessage(message).type}`),
   };
   const endpoints = serveMetadata({
-    raft: raft as unknown as RaftNode,
-    metadata: { state: { nodes } } as unknown as Metadata,
+    raft: fake<RaftNode>(raft),
+    metadata: fake<Metadata>({ state: { nodes } }),
   });
   const say = (nodeId: number, incarnation: string) => {
     const header = { from: nodeId, to: 1, term: 1 };

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../tests/helpers/fake.ts";
 import { type RaftNode, RaftTimeoutError } from "../../raft/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import { RefusedError, UnavailableError } from "../common/mod.ts";
@@ -27,7 +28,7 @@ Deno.test("Metadata.refresh() tells clients to try again if no majority answers"
   const raft = { readIndex: () => Promise.reject(new RaftTimeoutError("No leader.")) };
   const metadata = new Metadata({
     machine: new MetadataMachine(),
-    raft: raft as unknown as RaftNode,
+    raft: fake<RaftNode>(raft),
     peers: {} as Peers,
     clock: new SimClock(),
   });
@@ -39,13 +40,13 @@ Deno.test("Metadata.propose() refuses a command that no node could read", async 
   const proposed: Uint8Array[] = [];
   const metadata = new Metadata({
     machine,
-    raft: {
+    raft: fake<RaftNode>({
       isLeader: true,
       propose: (command: Uint8Array) => {
         proposed.push(command);
         return Promise.resolve({ index: 2, result: { ok: true } });
       },
-    } as unknown as RaftNode,
+    }),
     peers: {} as Peers,
     clock: new SimClock(),
   });

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../tests/helpers/fake.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import { type Command, MetadataState, type NodeInfo, openSegmentOf } from "../metadata/mod.ts";
 import { creation, registration } from "../../tests/helpers/metadata/mod.ts";
@@ -170,12 +171,12 @@ Deno.test("RaftLeadership steps down for a node that refuses this one, but not t
   const clock = new SimClock();
   const heirs: number[] = [];
   const raft = {
-    status: { role: "leader", config: { voters: [1, 2] } },
+    status: { role: "leader" as const, config: { voters: [1, 2] } },
     transferLeadership: (id: number) => Promise.resolve(void heirs.push(id)),
   };
   const leadership = new RaftLeadership({
     nodeId: 1,
-    raft: raft as never,
+    raft: fake(raft),
     availableNodes: () => [1, 2, 3],
     clock,
   });

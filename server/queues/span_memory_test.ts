@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../tests/helpers/fake.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import { EndedLeases } from "./ended_leases.ts";
 import { GapScanner, ScanLimiter } from "./gap_scanner.ts";
@@ -38,18 +39,18 @@ function partitionWithGaps(clock: SimClock, end: number): PartitionQueues {
     const bytes = new Uint8Array();
     return { first, end, messages, unreadable: [], bytes, sizeBytes: 1, release() {} };
   };
-  return {
+  return fake<PartitionQueues>({
     name: "t",
     now: () => ({ dateMs: 0 }),
     mustFindEnds: () => ({ first: 0, end }),
     parts: {
       clock,
-      reads: { read },
+      reads: { read: (queue, name, range) => Promise.resolve(read(queue, name, range)) },
       routes: { partitionNow: () => ({}) },
       scanJob: { forget() {}, failed: assert.ifError },
       scans: new ScanLimiter(clock),
     },
-  } as unknown as PartitionQueues;
+  });
 }
 
 Deno.test("GapScanners of many queues stay within their owner's share, and count no fewer jobs", async () => {

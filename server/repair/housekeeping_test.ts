@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../tests/helpers/fake.ts";
 import { silentLogger, sleep } from "../../world/mod.ts";
 import { silentJobs } from "../../tests/helpers/silent_jobs.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
@@ -16,7 +17,7 @@ function housekeeping(change: {
 }): (replicas: number[]) => boolean {
   const { draining = [], full = [], lost = [], next = [] } = change;
   const ids = [1, 2, 3, 4];
-  const parts = {
+  const parts = fake<HousekeepingParts>({
     jobs: silentJobs(new SimClock()),
     metadata: {
       state: { nodes: new Map(ids.map((id) => [id, {}])), draining: new Set(draining) },
@@ -26,8 +27,8 @@ function housekeeping(change: {
       isLongUnavailable: (id: number) => full.includes(id),
       availableNodes: () => ids.filter((id) => ![...lost, ...full].includes(id)),
     },
-    placer: { placeNext: () => ({ leader: next[0], replicas: next }) },
-  } as unknown as HousekeepingParts;
+    placer: { placeNext: () => ({ leader: next[0]!, replicas: next }) },
+  });
   const partition = { topic: { replicationFactor: 3 } } as PartitionInfo;
   return (replicas) => new Housekeeping(parts).isMisplaced(partition, replicas);
 }
@@ -61,10 +62,10 @@ async function sealedByCheck(next: number[], more: Partial<PartitionInfo> = {}):
     for (let i = 0; i < 1000; i++) if (advice.isMisplaced(partition, [1, 2, 3])) sealed++;
     return Promise.resolve(0);
   };
-  const parts = {
+  const parts = fake<HousekeepingParts>({
     ...{ clock, jobs: silentJobs(clock), logger: silentLogger, segments: { check } },
     balancer: { plan: () => null },
-    metadata: { state: { nodes, draining: new Set() } },
+    metadata: { state: { nodes, draining: new Set<number>() } },
     liveness: {
       isLost: () => false,
       isLongUnavailable: () => false,
@@ -74,7 +75,7 @@ async function sealedByCheck(next: number[], more: Partial<PartitionInfo> = {}):
       topology: () => new Topology(nodes.values(), volumeOf),
       placeNext: () => ({ replicas: next }),
     },
-  } as unknown as HousekeepingParts;
+  });
   await clock.settle(new Housekeeping(parts).checkSegments());
   return sealed;
 }
@@ -100,12 +101,12 @@ Deno.test("Housekeeping.checkSegments() checks again if it is called meanwhile, 
     return 0;
   };
   const balancer = { plan: () => null };
-  const parts = {
+  const parts = fake<HousekeepingParts>({
     clock,
     jobs: silentJobs(clock),
     balancer,
     segments: { check },
-  } as unknown as HousekeepingParts;
+  });
   const housekeeping = new Housekeeping(parts);
   const checked = housekeeping.checkSegments();
   housekeeping.checkSegments();

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../tests/helpers/fake.ts";
 import type { RaftNode } from "../../raft/mod.ts";
 import { NO_JITTER } from "../../tests/helpers/no_jitter.ts";
 import { silentJobs } from "../../tests/helpers/silent_jobs.ts";
@@ -69,11 +70,11 @@ function repairAt(
     moves: { ...usual.moves, moveBytesPerSecond },
     jobs: new BackgroundJobs({ clock, logger: parts.logger ?? silentLogger }),
     nodeId: 1,
-    raft: {
+    raft: fake<RaftNode>({
       isLeader: true,
       status: { config: { voters: [1, 2, 3, 4], learners: [] } },
-    } as unknown as RaftNode,
-    metadata: {
+    }),
+    metadata: fake<Metadata>({
       state,
       propose: (command: Command) => {
         parts.onPropose?.(command);
@@ -82,7 +83,7 @@ function repairAt(
         for (const change of changes) repair.changed(change);
         return outcome.ok ? Promise.resolve() : Promise.reject(new RefusedError(outcome.reason));
       },
-    } as unknown as Metadata,
+    }),
     link: {
       copySlice: parts.copySlice ?? (() => Promise.reject(new Error("nothing is to be copied"))),
       digest: parts.digest ?? (() => Promise.resolve(WHOLE)),
@@ -172,16 +173,16 @@ Deno.test("Repair doesn't remove a member of Raft that this node's metadata lack
     ...usualParts(state),
     jobs: silentJobs(clock),
     nodeId: 1,
-    raft: {
+    raft: fake<RaftNode>({
       isLeader: true,
       status: { config: { voters: [1, 2], learners: [3, 4] } },
       removeNode: (id: number) => Promise.resolve(void removed.push(id)),
-    } as unknown as RaftNode,
-    metadata: {
+    }),
+    metadata: fake<Metadata>({
       state,
       // The previous leader has added node 3. Node 4 is being removed.
       refresh: () => Promise.resolve(register(3)),
-    } as unknown as Metadata,
+    }),
     link: {} as RepairLink,
     clock,
     logger: silentLogger,
@@ -197,7 +198,7 @@ Deno.test("Repair doesn't remove a member of Raft that this node's metadata lack
 Deno.test("Repair collects no changes while this node doesn't lead Raft", () => {
   const looked: string[] = [];
   for (const role of ["leader", "follower"]) {
-    const raft = { isLeader: role === "leader" } as unknown as RaftNode;
+    const raft = fake<RaftNode>({ isLeader: role === "leader" });
     const repair = new Repair(
       {
         random: NO_JITTER,

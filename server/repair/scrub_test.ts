@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../tests/helpers/fake.ts";
 import { batchOf } from "../../storage/mod.ts";
 import { silentJobs } from "../../tests/helpers/silent_jobs.ts";
 import { silentLogger } from "../../world/mod.ts";
@@ -123,12 +124,12 @@ Deno.test("Scrub reads the stored bytes in 14 days, if no rate is configured", a
   const rateWith = async (fileBytes: number) => {
     const scrub = new Scrub({
       ...{ clock, random, jobs: silentJobs(clock), logger: silentLogger },
-      store: {
+      store: fake<typeof store>({
         list: () => store.list(),
         get: (name: string) => store.get(name),
         stats: { fileBytes },
         unusedBytes: 0,
-      } as unknown as typeof store,
+      }),
       bytesPerSecond: undefined,
       isSealed: () => true,
       onCorruption: () => {},

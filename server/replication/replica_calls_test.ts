@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../tests/helpers/fake.ts";
 import { placed } from "../../tests/helpers/replication/mod.ts";
 import { loopbackPeers } from "../../tests/helpers/rpc/mod.ts";
 import type { Peers } from "../rpc/mod.ts";
@@ -29,7 +30,7 @@ function setUp() {
     queueMicrotask(() => listener.onAnswer(answer));
   };
   const clock = {} as Clock;
-  const endpoints = serveReplicas({ replicas: { append } } as unknown as Segments, clock);
+  const endpoints = serveReplicas(fake<Segments>({ replicas: { append } }), clock);
   const peers = loopbackPeers(() => {
     calls.push([]);
     return endpoints;

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../tests/helpers/fake.ts";
 import { concatBytes, type Connection } from "../../world/mod.ts";
 import { FrameKind, FrameReader } from "./frame.ts";
 import { FrameQueue, type LongBody } from "./frame_queue.ts";
@@ -7,12 +8,12 @@ import { FrameQueue, type LongBody } from "./frame_queue.ts";
 class HeldConnection {
   readonly written: Uint8Array[] = [];
   readonly #ends: (() => void)[] = [];
-  readonly connection = {
+  readonly connection = fake<Connection>({
     write: (bytes: Uint8Array) => {
       this.written.push(bytes);
       return new Promise<void>((resolve) => this.#ends.push(resolve));
     },
-  } as unknown as Connection;
+  });
 
   /** Ends `count` writes, one after the other. */
   async end(count: number): Promise<void> {

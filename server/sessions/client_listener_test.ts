@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../tests/helpers/fake.ts";
 import { MemoryBudget, NO_QUOTA, RequestBugs } from "../common/mod.ts";
 import { batchOf } from "../../storage/mod.ts";
 import {
@@ -130,7 +131,7 @@ Deno.test("ClientListener doesn't close a client that reads a long response slow
   const service = Object.assign(unavailableBroker("not needed"), {
     consume: () => Promise.resolve({ ...batchOf(message), isExhausted: true }),
   });
-  const clients = listenerWith(listener, clock, service as unknown as Broker);
+  const clients = listenerWith(listener, clock, fake<Broker>(service));
   clients.start();
   line.requests("GET t");
   await clock.runFor(6 * SWEEP_MS);

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../tests/helpers/fake.ts";
 import type { Clock } from "../../world/mod.ts";
 import { UnavailableError } from "../common/mod.ts";
 import { ConnectionGuard } from "./connection_guard.ts";
@@ -12,7 +13,7 @@ function bug(): never {
 function setUp() {
   const events: unknown[] = [], tasks: (() => void)[] = [];
   const soon = (task: () => void) => void tasks.push(task);
-  const clock = { soon, after: (_ms: number, task: () => void) => soon(task) } as unknown as Clock;
+  const clock = fake<Clock>({ soon, after: (_ms, task) => (soon(task), { cancel() {} }) });
   const report = (error: unknown) => events.push(error), close = () => events.push("closed");
   return { events, tasks, guard: new ConnectionGuard({ clock, report, close }) };
 }

@@ -262,7 +262,7 @@ async function run(seed: number): Promise<void> {
   const windowBytes = random.pick([50, 500, 20_000, 256 * 1024]);
   const network = new SimNetwork(clock, random.fork("network"), { windowBytes });
   const { broker, memory } = slowBroker(clock, random.fork("broker"));
-  await memory.createTopic("t", { partitions: 1, settings: {} as never });
+  await memory.createTopic("t", { partitions: 1, settings: {} });
   const users = new Users();
   const faults: string[] = [];
   const parts = {

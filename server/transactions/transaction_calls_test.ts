@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../tests/helpers/fake.ts";
 import { loopbackPeers } from "../../tests/helpers/rpc/mod.ts";
 import {
   InvalidTransactionStateError,
@@ -25,19 +26,24 @@ function callsWith(known: readonly bigint[]): { calls: TransactionCalls; ends: T
   const parts = {
     coordinator,
     partitions: {
-      producers:
-        () => [{ producerId: 7n, producerEpoch: 3, transaction: TRANSACTION, openFrom: 0 }],
-      end: (end: TransactionEnd) => ends.push(end),
+      producers: () =>
+        Promise.resolve([{
+          producerId: 7n,
+          producerEpoch: 3,
+          transaction: TRANSACTION,
+          openFrom: 0,
+        }]),
+      end: (end: TransactionEnd) => Promise.resolve(void ends.push(end)),
     },
     routes: {
       nodeId: 1,
-      mustFindPartition: () => ({ bornSegment: 1 }),
+      mustFindPartition: () => Promise.resolve({ bornSegment: 1 }),
       callLeader: (_: string, attempt: Attempt<unknown>) =>
         attempt({ number: 1, leader: 2 } as SegmentInfo, 1000),
       peers: loopbackPeers(() => serveTransactions(coordinator)),
     },
   };
-  const calls: TransactionCalls = new TransactionCalls(parts as unknown as TransactionCallsParts);
+  const calls: TransactionCalls = new TransactionCalls(fake<TransactionCallsParts>(parts));
   return { calls, ends };
 }
 

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../tests/helpers/fake.ts";
 import { DiskFullError } from "../../storage/mod.ts";
 import { silentJobs } from "../../tests/helpers/silent_jobs.ts";
 import { type KeyedMessage, keyedMessagesOf } from "../../tests/helpers/keyed_messages.ts";
@@ -64,29 +65,29 @@ class World {
       log: this.#log,
       hasLease: true,
       mustWait: () => null,
-      allCommitted: () => this.#lastAppend,
+      allCommitted: async () => void await this.#lastAppend,
       confirmEnd: () => Promise.resolve(!this.isReplaced),
     };
     const appendEntries = (batch: KeyedEntries) => this.#append(batch);
     const partitionNow = (name: string) => (
       { ...PARTITION, name, index: 0, topic: {}, segments: [{ number: 1, leader: 1, count: null }] }
     );
-    const routes = {
+    const routes = fake<Routes>({
       nodeId: 1,
       partitionNow,
       mustFindPartition: (name: string) => Promise.resolve(partitionNow(name)),
       topicIds: { of: () => "" },
       segments: { led: () => ({ number: 1, baseOffset: 0, writer, appendEntries }) },
-    } as unknown as Routes;
+    });
     const table = new CursorTable();
-    const cursors = {
+    const cursors = fake<Cursors>({
       table,
-      refresh: () => Promise.resolve(this.#readInto(table)),
+      refresh: () => Promise.resolve(void this.#readInto(table)),
       positionsOf: (group: string) => {
         const place = this.#readInto(table).placeOf(PARTITION, group);
         return Promise.resolve(new Map(place === undefined ? [] : [["t", place]]));
       },
-    } as unknown as Cursors;
+    });
     const parts = {
       clock,
       cursors,

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../tests/helpers/fake.ts";
 import { type Logger, silentLogger } from "../../world/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import type { Broker, TopicDescription } from "../broker/mod.ts";
@@ -18,12 +19,12 @@ function audited(broker: Partial<Broker>) {
   const logs = { name: "logs", partitions: [{}], settings: {} };
   const known = {
     describeTopic: (name: string) =>
-      Promise.resolve(name === "logs" ? logs as unknown as TopicDescription : null),
+      Promise.resolve(name === "logs" ? fake<TopicDescription>(logs) : null),
     partitions: { isKnown: (name: string) => name === "logs" },
     ...broker,
   };
   const client = { client: "10.0.0.7:1", log: new AuditLog(logger, new SimClock()), user: "alice" };
-  return { lines, broker: auditedBroker(known as unknown as Broker, client) };
+  return { lines, broker: auditedBroker(fake<Broker>(known), client) };
 }
 
 Deno.test("auditedBroker() records a REGISTER only if it changes something", async () => {
@@ -52,12 +53,12 @@ Deno.test("auditedBroker() records topics that clients create by asking for them
 
 Deno.test("auditedBroker() records refused and doubtful changes, and no passwords", async () => {
   const users = {
-    put: DONE,
+    put: () => Promise.resolve({}),
     changeRights: () => Promise.reject(new ForbiddenError("cluster", "alice may not")),
   };
   const { broker, lines } = audited({
     deleteTopic: () => Promise.reject(new OutcomeUnknownError("no answer")),
-    users: users as unknown as Broker["users"],
+    users: fake<Broker["users"]>(users),
   });
   await assert.rejects(broker.deleteTopic("logs"), OutcomeUnknownError);
   const right = { operation: "read", resource: "topic", name: "l", isPrefix: true } as const;
@@ -72,7 +73,7 @@ Deno.test("auditedBroker() records refused and doubtful changes, and no password
 
 Deno.test("auditedBroker() tells granted from revoked rights, also in one request", async () => {
   const { broker, lines } = audited({
-    users: { changeRights: DONE } as unknown as Broker["users"],
+    users: fake<Broker["users"]>({ changeRights: () => Promise.resolve({}) }),
   });
   const read = { operation: "read", resource: "topic", name: "a", isPrefix: false } as const;
   const write = { ...read, operation: "write" } as const;
@@ -108,8 +109,8 @@ Deno.test("auditedBroker() records only the beginning of a long text that was re
 Deno.test("auditedBroker() records who moves and deletes groups, and no dry run", async () => {
   const { broker, lines } = audited({ deleteGroup: DONE, resetGroup: () => Promise.resolve([]) });
   const target = { topic: "logs", partition: null, to: { offset: 5 } };
-  await broker.resetGroup("billing", { ...target, isDryRun: true } as never);
-  await broker.resetGroup("billing", { ...target, isDryRun: false } as never);
+  await broker.resetGroup("billing", { ...target, isDryRun: true });
+  await broker.resetGroup("billing", { ...target, isDryRun: false });
   await broker.deleteGroup("billing");
   assert.deepEqual(lines, [
     ["move group", "billing", "topic=logs offset=5 isDryRun=false", "done"],

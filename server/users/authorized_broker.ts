@@ -72,6 +72,7 @@ type AnyCall = (...args: unknown[]) => unknown;
 
 /** Names the caller in each call about a queue. The partitions' leaders charge its quota for what the queue stores. */
 function paidBy(owner: string, queues: QueueCalls): QueueCalls {
+  // Unchecked cast: each call is forwarded with the arguments that it got.
   const calls = Object.entries(queues as unknown as Record<string, AnyCall>).map(([name, call]) => [
     name,
     (...args: unknown[]) => {

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../tests/helpers/fake.ts";
 import type { Broker } from "../broker/mod.ts";
 import type { ConsumerHeartbeat } from "../groups/mod.ts";
 import {
@@ -174,7 +175,7 @@ function recording(reached: string[], path = ""): Broker {
   return new Proxy({}, {
     get: (_, name: string) => {
       if (name === "isAway") return false;
-      if (PARTS.includes(name as never)) return recording(reached, `${name}.`);
+      if (PARTS.some((part) => part === name)) return recording(reached, `${name}.`);
       return () => {
         reached.push(path + name);
         return ANSWERS[path + name] ?? Promise.resolve(null);
@@ -418,7 +419,7 @@ Deno.test("authorizedBroker() has a pattern find only what the caller may see", 
   });
   const rights = [rightTo("read", "logs"), rightTo("read", "billing", "group")];
   const broker = authorizedBroker(inner, callerWith(rights));
-  const beat = { pattern: ".*", topics: ["logs"] } as unknown as ConsumerHeartbeat;
+  const beat = fake<ConsumerHeartbeat>({ pattern: ".*", topics: ["logs"] });
   await broker.groups.consumerHeartbeat("billing", beat);
   assert.deepEqual(["logs", "secret"].filter(beats[0]!.isVisible!), ["logs"]);
   const byName = { ...beat, topics: ["secret"] };

@@ -160,7 +160,7 @@ export class ScramServer {
   #end(clientFinal: string, first: FirstMessages): string {
     const match = /^c=([^,]*),r=([^,]*)(?:,[^,]*)*,p=([^,]*)$/.exec(clientFinal);
     if (this.#isDone || match === null) throw new ScramError("this is no final message of SCRAM");
-    const [, header, nonce, proof] = match as unknown as [string, string, string, string];
+    const [, header, nonce, proof = ""] = match;
     if (header !== base64(ENCODER.encode(first.header))) {
       throw new ScramError("channel binding is not supported");
     }
@@ -196,7 +196,7 @@ const FIRST_MESSAGE = /^([ny],(?:a=([^,]*))?,)(n=([^,]*),r=([\x21-\x2b\x2d-\x7e]
 function parseFirst(message: string) {
   const match = FIRST_MESSAGE.exec(message);
   if (match === null) throw new ScramError("this is no first message of SCRAM");
-  const [, header, actFor, bare, name, clientNonce] = match as unknown as string[];
+  const [, header, actFor, bare, name, clientNonce] = match;
   const user = decodeName(name!);
   if (actFor && decodeName(actFor) !== user) {
     throw new ScramError("a user can't act for another one");

@@ -114,6 +114,7 @@ const KINDS = Object.keys(FIELDS) as CatalogRecord["kind"][];
 /** Appends a record's bytes. */
 export function encodeCatalogRecord(out: ByteWriter, record: CatalogRecord): void {
   out.u8(KINDS.indexOf(record.kind) + 1);
+  // Unchecked cast: TypeScript can't relate a tag to the fields of that tag.
   FIELDS[record.kind].write(out, record as never);
 }
 

@@ -37,8 +37,8 @@ Deno.test("Walrus.open() refuses unknown options instead of syncing less", async
 
 Deno.test("Walrus.batchAppendForTopic() makes no entries of a text's characters", async () => {
   const walrus = await open(newDrive());
-  const payloads = "text" as unknown as string[];
-  await assert.rejects(walrus.batchAppendForTopic("topic", payloads), TypeError);
+  // @ts-expect-error: a caller in JavaScript can pass a string
+  await assert.rejects(walrus.batchAppendForTopic("topic", "text"), TypeError);
   assert.deepEqual([...walrus.topicEntryCounts()], []);
   await walrus.close();
 });

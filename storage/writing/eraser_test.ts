@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import type { Log } from "../mod.ts";
 import { Buffer } from "node:buffer";
 import * as fs from "node:fs";
 import { withMethods } from "../../tests/helpers/storage/mod.ts";
@@ -187,7 +188,7 @@ Deno.test("LogStore.erase() keeps a tail whose cut is not durable yet", async ()
   );
   await bench.write({ before: LONG, kept: LONG, [SECRET]: SHORT }, 4);
   await bench.delete(SECRET);
-  const { start, usedBytes } = (bench.store.get("before") as unknown as LogState).tail!;
+  const { start, usedBytes } = (bench.store.get("before") as Log & LogState).tail!;
   bench.store.erase().catch(() => {});
   const resumeEraser = await holdNext((read) => read?.fileOffset === start + usedBytes);
   bench.store.get("kept")!.truncateTail(3).catch(() => {});

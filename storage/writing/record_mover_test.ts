@@ -99,7 +99,7 @@ Deno.test("LogStore goes on moving records while the sync of a checkpoint hangs"
   const never = { busyLogBytesMin: Infinity, extentWriteBytesMin: Infinity };
   const limits = { ...LIMITS, ...never, cycleMoveBytesMax: 4096 };
   const store = await open(newDrive(), { limits, wrap });
-  const logs = NAMES.map((name) => store.create(name) as unknown as Log & LogState);
+  const logs = NAMES.map((name) => store.create(name) as Log & LogState);
   for (let round = 0; round < 50; round++) {
     await Promise.all(logs.map((log) => log.append(batchOf(new Uint8Array(100)))));
     const inMemory = logs.reduce((sum, log) => sum + log.journaledOnlyBytes, 0);

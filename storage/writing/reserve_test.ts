@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../tests/helpers/fake.ts";
 import { silentLogger } from "../../world/mod.ts";
 import { SeededRandom, SimClock, SimDrive } from "../../tests/sim/world/mod.ts";
 import type { DataFiles } from "../layout/mod.ts";
@@ -132,7 +133,7 @@ Deno.test("LogStore.delete() makes room on a full disk", async () => {
 Deno.test("Reserve.refusal() says that the disk is full only if it is", async () => {
   const clock = new SimClock();
   const drive = new SimDrive({ clock, random: new SeededRandom("reserve") });
-  const files = { hasRoomFor: () => false, otherFiles: new Map() } as unknown as DataFiles;
+  const files = fake<DataFiles>({ hasRoomFor: () => false, otherFiles: new Map() });
   const world = { disk: drive.mount(), clock, logger: silentLogger, files };
   const reserve = new Reserve(world, RESERVE);
   const refusal = () => reserve.refusal("other", batchOf(record));

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import type { LocalNode } from "../../cli/local/local_node.ts";
+import type { LocalNode } from "../../tools/local/local_node.ts";
 import {
   askHttp,
   askOnce,

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { findFreePorts, LocalNode } from "../../cli/local/mod.ts";
+import { findFreePorts, LocalNode } from "../../tools/local/mod.ts";
 import { testThatNeeds } from "../helpers/world/mod.ts";
 import {
   askOnce,

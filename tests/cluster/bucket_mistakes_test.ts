@@ -7,7 +7,7 @@
 import assert from "node:assert/strict";
 import type { BackupFolder } from "../../server/sessions/http/api.ts";
 import { cpSync, existsSync } from "node:fs";
-import type { LocalNode } from "../../cli/local/mod.ts";
+import type { LocalNode } from "../../tools/local/mod.ts";
 import type { Cluster } from "../../server/sessions/http/api.ts";
 import { listObjects } from "../../world/mod.ts";
 import { DirectoryStore } from "../../world/real/directory_store.ts";

@@ -1,17 +1,20 @@
 import { deepEqual, match } from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { inFolder, skippable } from "../helpers/world/mod.ts";
-import { findTools, runProgram } from "../peers/wire/tools.ts";
+import { findTools, runProgram } from "../../bench/peers/wire/tools.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 const whyNot = (await findTools(new Set(["load"]))).missing.get("load") ?? null;
 
 Deno.test({
-  ...skippable("bench:compare measures two versions in turns, and leaves no data", whyNot),
+  ...skippable(
+    "The benchmark `compare` measures two versions in turns, and leaves no data",
+    whyNot,
+  ),
   fn: () =>
     inFolder(async (dir) => {
       const text = await runProgram(Deno.execPath(), [
-        ...["run", "-A", "--no-check", `${ROOT}tests/peers/main.ts`, "--dir", dir],
+        ...["run", "-A", "--no-check", `${ROOT}bench/peers/main.ts`, "--dir", dir],
         ...["--only", "load,partitions", "--partitions", "100", "--other", ROOT],
         ...["--servers", "other,walrus", "--rounds", "2", "--seconds", "0.2", "--warm-up", "0"],
       ]);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
-import type { LocalNode } from "../../cli/local/local_node.ts";
+import type { LocalNode } from "../../tools/local/local_node.ts";
 import { crc32cByTables } from "../../storage/common/mod.ts";
 import {
   CATALOG_LOG_ID,

@@ -5,7 +5,7 @@
  */
 
 import assert from "node:assert/strict";
-import { howToRun } from "../../cli/local/mod.ts";
+import { howToRun } from "../../tools/local/mod.ts";
 import { killAll, type RunningCluster } from "./running_cluster.ts";
 
 /** How a command has ended. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { findFreePorts } from "../../cli/local/mod.ts";
-import { LocalNode } from "../../cli/local/local_node.ts";
+import { findFreePorts } from "../../tools/local/mod.ts";
+import { LocalNode } from "../../tools/local/local_node.ts";
 import {
   askHttp,
   askOnce,

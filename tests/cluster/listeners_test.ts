@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { readPem } from "../../cli/common/mod.ts";
-import { findFreePorts, LocalNode } from "../../cli/local/mod.ts";
+import { findFreePorts, LocalNode } from "../../tools/local/mod.ts";
 import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
 import { inFolder, testThatNeeds } from "../helpers/world/mod.ts";
 import { makeCertificates } from "./certificates.ts";

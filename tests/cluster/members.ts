@@ -4,8 +4,8 @@
  * @module
  */
 
-import { findFreePorts } from "../../cli/local/free_ports.ts";
-import { LocalNode, type LocalNodeOptions } from "../../cli/local/local_node.ts";
+import { findFreePorts } from "../../tools/local/free_ports.ts";
+import { LocalNode, type LocalNodeOptions } from "../../tools/local/local_node.ts";
 import { until } from "./load.ts";
 import { askHttp, metricsOf, nodesOf } from "./reports.ts";
 import type { RunningCluster } from "./running_cluster.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { findFreePorts } from "../../cli/local/free_ports.ts";
-import { LocalNode } from "../../cli/local/local_node.ts";
+import { findFreePorts } from "../../tools/local/free_ports.ts";
+import { LocalNode } from "../../tools/local/local_node.ts";
 import {
   askOnce,
   assertAllThere,

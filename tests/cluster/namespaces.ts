@@ -5,7 +5,7 @@
  * @module
  */
 
-import { findFreePorts, LOCAL_NODES, type NodePlace } from "../../cli/local/mod.ts";
+import { findFreePorts, LOCAL_NODES, type NodePlace } from "../../tools/local/mod.ts";
 import type { Address, Connection, Listener } from "../../world/mod.ts";
 import { TcpNetwork } from "../../world/real/mod.ts";
 

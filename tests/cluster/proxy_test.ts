@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { get } from "node:http";
 import { connect } from "node:net";
 import { readOwnerToken } from "../../cli/common/mod.ts";
-import { findFreePorts } from "../../cli/local/mod.ts";
+import { findFreePorts } from "../../tools/local/mod.ts";
 import { inFolder, skippable, whyNotInstalled } from "../helpers/world/mod.ts";
 import { until, withCluster } from "./mod.ts";
 import { type ProxyProgram, withProxyProcess } from "./proxy.ts";

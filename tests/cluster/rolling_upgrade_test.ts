@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../client/mod.ts";
 import { PATIENT } from "../helpers/client/mod.ts";
-import type { LocalNode } from "../../cli/local/mod.ts";
+import type { LocalNode } from "../../tools/local/mod.ts";
 import { METADATA_FORMAT } from "../../server/metadata/mod.ts";
 import { producedBatch } from "../helpers/messages/mod.ts";
 import {

@@ -11,7 +11,7 @@ import {
   LocalCluster,
   type LocalNode,
   type NodePlace,
-} from "../../cli/local/mod.ts";
+} from "../../tools/local/mod.ts";
 import { openDisk } from "../../storage/disk/mod.ts";
 import { skippable } from "../helpers/world/mod.ts";
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { readPem } from "../../cli/common/mod.ts";
-import { findFreePorts, LocalNode, type NodeExit } from "../../cli/local/mod.ts";
+import { findFreePorts, LocalNode, type NodeExit } from "../../tools/local/mod.ts";
 import { type ClientOptions, WalrusClient } from "../../client/mod.ts";
 import { PATIENT } from "../helpers/client/mod.ts";
 import { makeCertificates } from "./certificates.ts";

@@ -13,7 +13,7 @@
 
 // deno-lint-ignore-file no-console
 import assert from "node:assert/strict";
-import type { LocalNode } from "../../cli/local/mod.ts";
+import type { LocalNode } from "../../tools/local/mod.ts";
 import {
   assertAllThere,
   checkTopic,

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { readOwnerToken } from "../../cli/common/mod.ts";
-import { findFreePorts, LocalNode } from "../../cli/local/mod.ts";
+import { findFreePorts, LocalNode } from "../../tools/local/mod.ts";
 import { WalrusClient } from "../../client/mod.ts";
 import type { Right, TopicPage } from "../../server/sessions/http/api.ts";
 import { PATIENT } from "../helpers/client/mod.ts";

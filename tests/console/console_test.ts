@@ -412,7 +412,7 @@ async function append(address: string, messages: readonly object[]): Promise<voi
 async function faultsOf(page: Page): Promise<string[]> {
   await page.evaluate(axe.source);
   return await page.evaluate(async () => {
-    const { violations } = await (globalThis as unknown as { axe: typeof axe }).axe.run();
+    const { violations } = await (globalThis as typeof globalThis & { axe: typeof axe }).axe.run();
     return violations.map(({ id, nodes }) => `${id} in ${nodes.map(({ html }) => html).join()}`);
   });
 }

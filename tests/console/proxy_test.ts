@@ -3,7 +3,7 @@
  */
 
 import assert from "node:assert/strict";
-import { findFreePorts } from "../../cli/local/mod.ts";
+import { findFreePorts } from "../../tools/local/mod.ts";
 import { readOwnerToken } from "../../cli/common/mod.ts";
 import { WalrusClient } from "../../client/mod.ts";
 import { PATIENT } from "../helpers/client/mod.ts";

@@ -45,7 +45,7 @@ const NEEDS_DETAIL: ReadonlySet<BlockKind> = new Set(["not-run", "run-by", "term
 /** All blocks, in order. @throws {Error} for an unknown info string, since that block would be ignored. */
 export function blocksOf(markdown: string): DocBlock[] {
   return [...markdown.matchAll(FENCE)].map((match) => {
-    const [, indent, info, body] = match as unknown as [string, string, string, string];
+    const [, indent, info = "", body = ""] = match;
     const line = markdown.slice(0, match.index).split("\n").length + 1;
     const text = body.replaceAll(new RegExp(`^${indent}`, "gm"), "");
     return { ...kindOf(info.trim(), line), text, line };

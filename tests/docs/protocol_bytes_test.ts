@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../client/mod.ts";
 import { PATIENT } from "../helpers/client/mod.ts";
-import { findFreePorts, LocalNode } from "../../cli/local/mod.ts";
+import { findFreePorts, LocalNode } from "../../tools/local/mod.ts";
 import { READY_TIMEOUT_MS, STOP_TIMEOUT_MS } from "../cluster/mod.ts";
 import { type ByteExample, byteExamplesOf, isAnswer } from "./protocol_bytes.ts";
 import { blocksOf } from "./doc_blocks.ts";

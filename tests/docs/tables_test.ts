@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../helpers/fake.ts";
 import { MemoryBudget, NODE_SETTINGS } from "../../server/common/mod.ts";
 import { SimClock } from "../sim/world/mod.ts";
 import { fileURLToPath } from "node:url";
@@ -39,7 +40,7 @@ function rowsIn(markdown: string, title: string): string[][] {
 }
 
 /** Without a node. Nobody asks it. */
-const APP = makeApp({ loadConsole: null } as unknown as Parameters<typeof makeApp>[0]);
+const APP = makeApp(fake<Parameters<typeof makeApp>[0]>({ loadConsole: null }));
 
 /** The rows of the table of requests, as the OpenAPI document has them. */
 function requestRows(): string[][] {

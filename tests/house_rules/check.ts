@@ -56,7 +56,7 @@ function checkLength({ path, text }: SourceFile): Violation[] {
   return [{ rule: "file-length", path, line: 0, message }];
 }
 
-/** Every folder with code has a `mod.ts`, except in `tests/` and `spec/`. */
+/** Every folder with code has a `mod.ts`, except for those of tests and scripts. */
 function checkFaces(sources: readonly SourceFile[]): Violation[] {
   const folders = new Set(
     sources.filter(({ path }) => !/_test\.ts$/.test(path)).map(({ path }) => folderOf(path)),
@@ -64,7 +64,9 @@ function checkFaces(sources: readonly SourceFile[]): Violation[] {
   folders.delete("");
   const paths = new Set(sources.map(({ path }) => path));
   return [...folders]
-    .filter((folder) => !/^(tests|spec)(\/|$)/.test(folder) && !paths.has(`${folder}/mod.ts`))
+    .filter((folder) =>
+      !/^(tests|spec|bench|tools)(\/|$)/.test(folder) && !paths.has(`${folder}/mod.ts`)
+    )
     .map((folder) => ({
       rule: "folder-face",
       path: folder,

@@ -23,6 +23,7 @@ const PARTS: readonly string[] = [
   "server",
   "console",
   "cli",
+  "tools",
 ];
 
 /** The plugin for `Deno.lint.runPlugin()`. The file name that it gets must be the path in the repository. */
@@ -37,6 +38,7 @@ export const fileRules: Readonly<Deno.lint.Plugin> = {
     "contained-requests": { create: containedRequests },
     "one-backoff": { create: oneBackoff },
     "bounded-log-reads": { create: boundedLogReads },
+    "no-unchecked-cast": { create: noUncheckedCast },
   },
 };
 
@@ -83,7 +85,7 @@ function noImportUp(context: Deno.lint.RuleContext): Deno.lint.LintVisitor {
     const targetRank = PARTS.indexOf(top);
     // Files outside the parts (main.ts, mod.ts, tests/) are above all of them.
     if (targetRank >= 0 && targetRank <= rank) return;
-    if (top === "tests" && isTestCode(path)) return;
+    if ((top === "tests" || top === "tools") && isTestCode(path)) return;
     context.report({ node, message: `${PARTS[rank]}/ imports ${target}, which is above it.` });
   });
 }
@@ -131,6 +133,25 @@ function oneBackoff(context: Deno.lint.RuleContext): Deno.lint.LintVisitor {
     context.report({ node, message: "A hand-written backoff: use Backoff (world/backoff.ts)." });
   };
   return { AssignmentExpression: check, 'BinaryExpression[operator="*"]': check };
+}
+
+/** A cast to `never`, or by way of `unknown`, switches the compiler off. It needs a reason in the line above. */
+function noUncheckedCast(context: Deno.lint.RuleContext): Deno.lint.LintVisitor {
+  const castsTo = (node: Node, keyword: string) =>
+    node.type === "TSAsExpression" && node.typeAnnotation.type === keyword;
+  return {
+    TSAsExpression(node) {
+      if (!castsTo(node, "TSNeverKeyword") && !castsTo(node.expression, "TSUnknownKeyword")) return;
+      const lineAbove = context.sourceCode.text.slice(0, node.range[0]).split("\n").at(-2) ?? "";
+      if (/^\s*\/\/ Unchecked cast: \S/.test(lineAbove)) return;
+      context.report({
+        node,
+        message:
+          "The compiler can't check this cast. In a test, use fake() (tests/helpers/fake.ts). " +
+          'If there is no other way, write "// Unchecked cast: REASON" in the line above.',
+      });
+    },
+  };
 }
 
 /** Classes whose objects have no state. */

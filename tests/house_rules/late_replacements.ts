@@ -16,6 +16,7 @@ const CANDIDATE =
 /** What the rule needs of a node of the syntax tree. Other members are nodes, lists of nodes, names and the like. */
 interface Node {
   type: string;
+  // deno-lint-ignore no-explicit-any -- the rule walks all kinds of nodes alike
   [member: string]: any;
 }
 
@@ -123,8 +124,10 @@ const PLUGIN: Readonly<Deno.lint.Plugin> = {
     "late-replacement": {
       create: (context) => ({
         ClassBody({ body }) {
+          // Unchecked cast: the rule walks all kinds of nodes alike.
           checkClass(body as unknown as Node[], (node, field) =>
             context.report({
+              // Unchecked cast: it is one of the nodes that were passed in.
               node: node as unknown as Deno.lint.Node,
               message: `this.${field} is looked up before a call that may replace it`,
             }));

@@ -52,6 +52,7 @@ const GRANTS: readonly Grant[] = [
   },
   { place: "console/", may: EVERYTHING, because: "runs in a browser" },
   { place: "cli/", may: EVERYTHING, because: "the process: arguments, terminal, signals, files" },
+  { place: "tools/", may: EVERYTHING, because: "starts nodes as processes" },
   { place: "main.ts", may: EVERYTHING, because: "the executable's entry" },
   { place: "mod.ts", may: EVERYTHING, because: "the library's entry" },
   { place: "spec/", may: EVERYTHING, because: "runs the model checker" },

@@ -76,9 +76,9 @@ export function folderOf(path: string): string {
   return path.includes("/") ? path.slice(0, path.lastIndexOf("/")) : "";
 }
 
-/** Whether the file is a test, or only tests use it. */
+/** Whether the file is a test or a benchmark, or only these use it. */
 export function isTestCode(path: string): boolean {
-  if (/_test\.ts$/.test(path)) return true;
+  if (/_test\.ts$/.test(path) || path.startsWith("bench/")) return true;
   // The simulated world is checked like the real one.
   return path.startsWith("tests/") && !path.startsWith("tests/sim/world/");
 }

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { findFreePorts } from "../../cli/local/mod.ts";
+import { findFreePorts } from "../../tools/local/mod.ts";
 import type { MemberConfig, MemberRequest, MemberState } from "./member.ts";
 
 const MEMBER = new URL("./member.ts", import.meta.url).pathname;

@@ -1,5 +1,5 @@
 /**
- * Raft on real processes, for `raft_real_test.ts` and `measure.ts`.
+ * Raft on real processes, for `raft_real_test.ts` and `bench/raft/processes.ts`.
  *
  * @module
  */

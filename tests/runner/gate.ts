@@ -15,6 +15,7 @@ import { buildShim } from "../../ffi/build.ts";
 import { type TestResult, withoutRepeatedPasses, withStatus } from "./results.ts";
 import { ROOT, type Step } from "./step.ts";
 import {
+  CHECKS,
   CLUSTER_FILES,
   fileStep,
   isReal,
@@ -43,13 +44,32 @@ const ACCEPTED_SKIPS: readonly RegExp[] = [
 ];
 /** Accepted, too, if `.ci/run` has no permission to install packages. */
 const NEEDS_ROOT = /(cc|liburing|Maven) is not installed|there is no (C compiler|cc)/;
-/** These unit tests take long, and use neither the shim nor other programs. They run once. */
+/** These unit tests use neither the shim nor other programs. They run once. */
 const PURE_UNIT_TESTS = [
   "raft",
-  "storage/log_store_faults_test.ts",
+  ...[
+    "broker",
+    "bucket",
+    "compaction",
+    "cursors",
+    "groups",
+    "membership",
+    "metadata",
+    "partitions",
+    "placement",
+    "queues",
+    "repair",
+    "replication",
+    "transactions",
+    "users",
+  ].map((folder) => `server/${folder}`),
   "storage/writing",
+  "tests/checkers",
+  "tests/house_rules_test.ts",
   "tests/sim",
 ];
+/** The longest simulation. It runs in step 1, where its lane would otherwise wait for the other one. */
+const SEEDS_FILE = "tests/sim/simulation_test.ts";
 const DEMO_DATA = "../shared/data/loghub";
 /** Ends the name of a step that has only Deno on its `PATH`. */
 const BARE = " (only Deno)";
@@ -111,12 +131,12 @@ class Gate {
     await Deno.remove(`${ROOT}ffi/build`, { recursive: true }).catch((error) => {
       if (!(error instanceof Deno.errors.NotFound)) throw error;
     });
-    const checks: Step[] = [
-      { name: "format", args: ["fmt", "--check"], report: "exit code" },
-      { name: "lint", args: ["lint"], report: "exit code" },
-    ];
+    // `deno task test` checks the types.
+    const checks = CHECKS.filter((step) => step !== TYPES);
     await Promise.all([
-      this.#runInOrder([DOCUMENTED_STEPS.types, this.#bare(DOCUMENTED_STEPS.test)]),
+      this.#runInOrder(
+        [DOCUMENTED_STEPS.test, fileStep(SEEDS_FILE)].map((step) => this.#bare(step)),
+      ),
       this.#runInOrder([
         ...checks,
         this.#bare(taskStep("test:kafka")),
@@ -131,7 +151,7 @@ class Gate {
     await this.#runUnitTests();
 
     const skippedFiles = [...this.settledSkips].map(({ file }) => file);
-    const hasRun = new Set([...SHORT_FILES, ...CLUSTER_FILES]);
+    const hasRun = new Set([...SHORT_FILES, ...CLUSTER_FILES, SEEDS_FILE]);
     const files = largeFiles().filter((file) =>
       !hasRun.has(file) || isReal(file) || skippedFiles.includes(file)
     );

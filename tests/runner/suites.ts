@@ -19,6 +19,13 @@ const REAL_FOLDERS = [
   "packaging",
 ];
 const PLANTED_BUGS_FILE = "tests/sim/planted_bugs_test.ts";
+/** Long simulations beside the code. They belong to `test:sim`, so that the unit tests stay short. */
+const LONG_SIMULATIONS = [
+  "raft/node_power_test.ts",
+  "storage/log_store_faults_test.ts",
+  "storage/writing/full_disk_space_test.ts",
+  "storage/writing/record_mover_test.ts",
+];
 /** With a niceness of 19 a seed could miss its time limit. */
 const SIMULATION_NICENESS = 10;
 
@@ -33,7 +40,9 @@ export const SHORT_FILES: readonly string[] = [
   "tests/docs/tables_test.ts",
   "tests/sim/failed_disk_test.ts",
   "tests/sim/planted_edits_test.ts",
-  "tests/sim/simulation_test.ts",
+  "tests/sim/raft/simulation_test.ts",
+  "tests/sim/replay_test.ts",
+  "tests/sim/storage/store_simulation_test.ts",
   "packaging/package_test.ts",
 ];
 
@@ -69,11 +78,17 @@ const INDEPENDENT = [
 /** Checks types, also of the examples in comments and documents. All other steps run with `--no-check`. */
 export const TYPES: Step = { name: "types", args: ["check", "--doc"], report: "exit code" };
 
+/** The checks that run no test. */
+export const CHECKS: readonly Step[] = [
+  TYPES,
+  { name: "format", args: ["fmt", "--check"], report: "exit code" },
+  { name: "lint", args: ["lint"], report: "exit code" },
+];
+
 /** Returns the step that runs the unit tests, except for those in the files and folders of `ignored`. */
 export function unitStep(ignored: readonly string[] = []): Step {
-  const ignore = `--ignore=${
-    [...REAL_FOLDERS, "tests/sim/*_test.ts", "dist", ...ignored].join(",")
-  }`;
+  const simulations = largeFiles().filter(isSimulated);
+  const ignore = `--ignore=${[...REAL_FOLDERS, ...simulations, "dist", ...ignored].join(",")}`;
   const args = ["test", "-A", "--no-check", "--parallel", "--doc", ignore];
   return { name: "unit tests", args, report: "junit" };
 }
@@ -83,9 +98,9 @@ export function isReal(path: string): boolean {
   return REAL_FOLDERS.some((folder) => path.startsWith(`${folder}/`));
 }
 
-/** Whether a file has tests of simulated clusters. The subfolders of `tests/sim/` have unit tests. */
+/** Whether a file has simulations. The tests of the simulated world itself are unit tests. */
 export function isSimulated(path: string): boolean {
-  return /^tests\/sim\/[^/]+$/.test(path);
+  return /^tests\/sim\/(?!world\/)/.test(path) || LONG_SIMULATIONS.includes(path);
 }
 
 /** Returns all test files that are not unit tests, sorted. */
@@ -94,7 +109,7 @@ export function largeFiles(): string[] {
     [...Deno.readDirSync(`${ROOT}${folder}`)].flatMap(({ isDirectory, name }) =>
       isDirectory ? filesIn(`${folder}/${name}`) : [`${folder}/${name}`]
     );
-  return [...REAL_FOLDERS, "tests/sim"].flatMap(filesIn)
+  return [...REAL_FOLDERS, "tests/sim"].flatMap(filesIn).concat(LONG_SIMULATIONS)
     .filter((path) => path.endsWith("_test.ts") && (isReal(path) || isSimulated(path))).sort();
 }
 

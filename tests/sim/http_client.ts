@@ -48,6 +48,7 @@ export async function sendHttp(
   cluster: Cluster,
   request: HttpRequest,
   host = "n1",
+  // deno-lint-ignore no-explicit-any -- as from JSON.parse(); the tests assert its shape
 ): Promise<{ status: number; json: any; head: string }> {
   const connection = await connectTo(cluster, host);
   const headers = { ...request.headers, connection: "close" };

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../helpers/fake.ts";
 import { SeededRandom, SimClock, SimNetwork } from "./world/mod.ts";
 import type { Machine, MachineState } from "./machine.ts";
 import { Nemesis, type NemesisParts } from "./nemesis.ts";
@@ -13,7 +14,7 @@ class StoppingMachine {
   readonly hasRun = true;
   readonly isPaused = false;
   readonly isDiskFaulty = false;
-  readonly drive = { clearFaults() {}, capacityBytes: Infinity };
+  readonly drive = { clearFaults: () => 0, capacityBytes: Infinity };
   state: MachineState = "up";
 
   setClockRate(): void {}
@@ -40,10 +41,10 @@ async function nemesisOf(fault: FaultName) {
     network: new SimNetwork(clock, random.fork("network"), { latencyMsMin: 1, latencyMsMax: 1 }),
     shape: { ...shape, faults: { [fault]: 1 }, faultEveryMs: 100, faultPhaseMs: 150 },
     transcript: new Transcript(() => clock.nowMs()),
-    machines: [machine as unknown as Machine],
+    machines: [fake<Machine>(machine)],
     isWhole: () => true,
   };
-  const nemesis = new Nemesis(parts as unknown as NemesisParts);
+  const nemesis = new Nemesis(fake<NemesisParts>(parts));
   await clock.settle(nemesis.run());
   nemesis.end();
   await clock.runFor(1);

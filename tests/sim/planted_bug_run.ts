@@ -8,7 +8,17 @@ import { type Edit, PLANTED_BUGS, SEEDS_MAX } from "./planted_bugs.ts";
 import { V8_FLAGS } from "./parallel_seeds.ts";
 
 /** The folders that a simulation needs. */
-const COPIED = ["cli", "world", "ffi", "storage", "raft", "client", "server", "tests"] as const;
+const COPIED = [
+  "cli",
+  "world",
+  "ffi",
+  "storage",
+  "raft",
+  "client",
+  "server",
+  "tools",
+  "tests",
+] as const;
 const ROOT_FILES = ["deno.json", "deno.lock"] as const;
 
 /** The result of the search for one planted bug. */

@@ -200,7 +200,7 @@ Deno.test("Dead letters behind an open transaction are sent back after it", asyn
   assert.equal(await ask("REGISTER dlq.t.q errors.deadletterqueue.group.enable=true"), "OK");
   await put(2);
   await take("a");
-  const transactions = (broker: Broker) => (broker as unknown as ClusterBroker).transactionCalls;
+  const transactions = (broker: Broker) => (broker as ClusterBroker).transactionCalls;
   const start = { timeoutMs: STEP_MS_MAX, owner: "" };
   const producer = await call((broker) => transactions(broker).init("x", start));
   const batch = producedBatch({ ...producer, sequence: 0, values: ["x"], isTransactional: true });

@@ -40,7 +40,9 @@ async function setUp(seed: string) {
 
 Deno.test("A bug in an HTTP handler is logged, and answered with status 500", async () => {
   const cluster = await setUp("http handler");
-  cluster.broker.tables.newest = () => assertLocal(false, "planted") as never;
+  cluster.broker.tables.newest = () => {
+    assertLocal(false, "planted");
+  };
   const request = { line: "GET /v1/topics/t/keys/k" };
   const { status } = await cluster.clock.settle(sendHttp(cluster, request, cluster.leader.host));
   assert.equal(status, 500);

@@ -5,6 +5,7 @@
  * @module
  */
 
+import { fake } from "../helpers/fake.ts";
 import { type Command, COMMAND_NAMES, RequestWriter } from "../../client/wire/mod.ts";
 import { makeApp, openApiOf } from "../../server/sessions/http/app.ts";
 import { encodeRequest } from "../../server/sessions/kafka/client/mod.ts";
@@ -131,7 +132,7 @@ export function sampleRequests(load?: SampleLoad): SampleRequest[] {
 }
 
 function httpSamples(load?: SampleLoad): [string, HttpRequest][] {
-  const app = makeApp({ loadConsole: null } as unknown as Parameters<typeof makeApp>[0]);
+  const app = makeApp(fake<Parameters<typeof makeApp>[0]>({ loadConsole: null }));
   const samples = new Map<string, HttpRequest>();
   for (const [path, methods] of Object.entries(openApiOf(app).paths ?? {})) {
     for (const [method, operation] of Object.entries(methods as Record<string, Operation>)) {
@@ -188,6 +189,7 @@ function kafkaSample(api: ApiName, load?: SampleLoad): SampleRequest {
   const header = { api, version: APIS[api].versions[1], clientId: "test", correlationId: 1 };
   const encode: SampleRequest["encode"] = (topicIds) => {
     const body = structOf(layout, { api, load, topic, topicId: topicIds[topic] });
+    // Unchecked cast: the body is generated from the API's schema at run time.
     const request = encodeRequest(header, body as never);
     const frame = new Uint8Array(4 + request.length);
     new DataView(frame.buffer).setInt32(0, request.length);

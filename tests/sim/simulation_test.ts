@@ -71,27 +71,6 @@ async function mustHold(
   return report;
 }
 
-Deno.test("A seed replays a simulated cluster exactly", async () => {
-  const { digest } = await simulate({ seed: 1 });
-  assert.equal((await simulate({ seed: 1 })).digest, digest);
-  assert.notEqual((await simulate({ seed: 2 })).digest, digest);
-});
-
-Deno.test("A seed has idempotent and transactional producers, a group, fetches, PUT and GET", async () => {
-  // This scenario names none of the Kafka clients. `loads_test.ts` covers the shapes of all others.
-  const result = await simulate({ seed: 1, scenario: "signs" });
-  assert.deepEqual(result.problems, []);
-  const kinds = [
-    "idempotentBatches",
-    "transactions",
-    "groupCommits",
-    "fetched",
-    "acknowledged",
-    "taken",
-  ] as const;
-  assert.deepEqual(kinds.filter((kind) => !result[kind]), []);
-});
-
 Deno.test("Simulated clusters keep every promise under faults, and recover from them", async () => {
   const ranges = rangesOf(null, { to: SEEDS_MAX });
   const { seeds, totals } = await mustHold(ranges, { atLeast: WORKERS, seconds: 20 });

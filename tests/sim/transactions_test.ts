@@ -13,7 +13,7 @@ async function setUp(seed: string, settings = "") {
   const { clock, machines, network } = cluster;
   assert.equal(await cluster.ask(`REGISTER t ${settings}`.trim()), "OK");
   const node = () => machines.find(({ state }) => state === "up")!.node!;
-  const broker = () => node().broker as unknown as ClusterBroker;
+  const broker = () => node().broker as ClusterBroker;
   /** Begins a transaction with these messages, each in a batch of its own. Returns what ends it. */
   const begin = async (transactionalId: string, ...values: string[]) => {
     const start = { timeoutMs: 10 * STEP_MS_MAX, owner: "" };

@@ -173,7 +173,7 @@ export class SocketConnection implements Connection {
  * The handle can stop reading. `pause()` on a TCP socket below TLS does nothing, since TLS reads through the handle.
  */
 function handleOf(socket: Socket): { readStop(): void; readStart(): void } | null {
-  return (socket as unknown as { _handle: ReturnType<typeof handleOf> })._handle;
+  return (socket as Socket & { _handle: ReturnType<typeof handleOf> })._handle;
 }
 
 /** Converts a socket's error. */

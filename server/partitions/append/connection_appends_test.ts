@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
+import { fake } from "../../../tests/helpers/fake.ts";
 import { crc32cByTables, RecordReader } from "../../../storage/mod.ts";
 import { concatBytes, sleep } from "../../../world/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
@@ -9,7 +10,7 @@ import {
   OutOfOrderSequenceError,
   TransactionEndingError,
 } from "../../common/mod.ts";
-import { type RecordBatchError, Unpacking } from "../../messages/mod.ts";
+import { RecordBatchError, Unpacking } from "../../messages/mod.ts";
 import { encodeBatch, producedBatch } from "../../../tests/helpers/messages/mod.ts";
 import type { SegmentInfo } from "../../metadata/mod.ts";
 import type { BatchAnswer } from "../../replication/mod.ts";
@@ -58,11 +59,13 @@ function setUp(
     segments: { led: () => undefined },
     peers: { call },
   };
-  const parts = { routes: routes as unknown as Routes, clock };
+  const parts = { routes: fake<Routes>(routes), clock };
   const accumulator = new Accumulator(parts.routes);
   const connect = () => new ConnectionAppends({ ...parts, accumulator });
   const settled = (appended: Promise<number>[]) =>
-    clock.settle(Promise.all(appended.map((one) => one.catch((error) => error))), { maxMs: 100 });
+    clock.settle(Promise.all(appended.map((one) => one.catch((error: unknown) => error))), {
+      maxMs: 100,
+    });
   return { appends: connect(), clock, connect, flights, settled };
 }
 
@@ -140,7 +143,8 @@ Deno.test("ConnectionAppends.append() answers each batch of a flight by itself",
   );
   assert.deepEqual([first, second, last], [0, 1, 2]);
   assert.equal(errorCodeOf(refused), "outOfOrderSequence");
-  assert.equal((refused as unknown as Error).message, "a gap");
+  assert.ok(refused instanceof Error);
+  assert.equal(refused.message, "a gap");
 });
 
 Deno.test("ConnectionAppends.append() joins what several connections send in the same turn", async () => {
@@ -250,7 +254,8 @@ Deno.test("ConnectionAppends.append() refuses a batch that is larger than its to
 Deno.test("ConnectionAppends.append() refuses messages without a key where the topic is compacted", async () => {
   const { appends, flights, settled } = setUp(() => [5], { "cleanup.policy": "compact" });
   const [refused] = await settled([appends.append("t", batchOf("a", 3))]);
-  assert.deepEqual((refused as unknown as RecordBatchError).messages, [0, 1, 2]);
+  assert.ok(refused instanceof RecordBatchError);
+  assert.deepEqual(refused.messages, [0, 1, 2]);
   assert.equal(errorCodeOf(refused), "refused", "for clients without Kafka's codes");
   assert.equal(flights.length, 0);
 });

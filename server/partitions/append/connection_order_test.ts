@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../../tests/helpers/fake.ts";
 import { crc32cByTables, DiskFullError, RecordReader } from "../../../storage/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { SeededRandom, SimClock } from "../../../tests/sim/world/mod.ts";
@@ -70,13 +71,13 @@ async function run(seed: number): Promise<{ log: readonly number[]; sent: readon
       if (done !== null) return done;
     }
   };
-  const routes = {
+  const routes = fake<Routes>({
     memory: new MemoryBudget(clock),
     ...{ callLeader, nodeId: 1 },
     partitionNow: () => undefined,
     segments: { led: () => undefined },
     peers: { call: (_node: number, _method: number, body: Uint8Array) => leader.append(body) },
-  } as unknown as Routes;
+  });
   const accumulator = new Accumulator(routes);
   const connection = async (c: number): Promise<Sent[]> => {
     const appends = new ConnectionAppends({ clock, accumulator, routes });
@@ -171,7 +172,7 @@ function ownLeader() {
     attempt({ leader: 1, number: segments.length } as SegmentInfo, 100).catch((error) => {
       if (!(error instanceof SegmentClosedError)) throw error;
     }).then((done) => done ?? sleep(clock, 1).then(() => callLeader(_partition, attempt)));
-  const routes = {
+  const routes = fake<Routes>({
     memory: new MemoryBudget(clock),
     ...{ callLeader, nodeId: 1 },
     unpacking: new Unpacking(clock),
@@ -183,7 +184,7 @@ function ownLeader() {
         return segments.findLast(({ isLed }) => isLed);
       },
     },
-  } as unknown as Routes;
+  });
   const accumulator = new Accumulator(routes, 0);
   const appends = new ConnectionAppends({ clock, accumulator, routes });
   const puts = new PutProducer(accumulator, { clock, crc32c: crc32cByTables });

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../../tests/helpers/fake.ts";
 import { batchOf } from "../../../storage/mod.ts";
 import { NO_JITTER } from "../../../tests/helpers/no_jitter.ts";
 import { sleep } from "../../../world/mod.ts";
@@ -18,7 +19,7 @@ const REQUEST = { partition: "t", batch: batchOf(new Uint8Array(1)), write: null
 /** Node 1 routes to the only replica of `t`. `append` is called for each attempt, here or there. */
 function routesTo(leader: number, clock: SimClock, append: () => Promise<never>): Routes {
   const segment = { number: 1, baseOffset: 0, leader, replicas: [leader], count: null };
-  return new Routes({
+  return new Routes(fake<RoutesParts>({
     random: NO_JITTER,
     nodeId: 1,
     clock,
@@ -31,7 +32,7 @@ function routesTo(leader: number, clock: SimClock, append: () => Promise<never>)
       },
       changeOf: (_partition: string, ms: number) => sleep(clock, ms),
     },
-  } as unknown as RoutesParts);
+  }));
 }
 
 Deno.test("sendToLeader() waits once for a silent disk of this node, and not again", async () => {

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import fc from "fast-check";
+import { fake } from "../../../tests/helpers/fake.ts";
 import { type Log, RecordBatchBuilder } from "../../../storage/mod.ts";
 import { newReadMemory } from "../../../tests/helpers/read_memory.ts";
 import { newDrive, open } from "../../../tests/helpers/storage/mod.ts";
@@ -14,7 +15,7 @@ const MAX_BYTES = 512 * 1024;
 function newScene() {
   const clock = new SimClock(), memory = newReadMemory(clock);
   const reads: number[] = [], failing = new Set<number>();
-  const log = {
+  const log = fake<Log>({
     readFromOffset(firstOffset: number) {
       reads.push(firstOffset);
       if (failing.delete(firstOffset)) return Promise.reject(new Error("the disk has failed"));
@@ -25,7 +26,7 @@ function newScene() {
       const { bytes } = record;
       return Promise.resolve({ bytes, count: 10, entryCount: 10, firstOffset });
     },
-  } as unknown as Log;
+  });
   const read = async (offset: number, { count = 1000, maxBytes = MAX_BYTES } = {}) => {
     const entries = await clock.settle(readFromDisk(memory, { log, offset, count, maxBytes }));
     assert.equal(entries.firstOffset, offset);

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../../tests/helpers/fake.ts";
 import { newReadMemory } from "../../../tests/helpers/read_memory.ts";
 import { findAborts } from "./abort_lists.ts";
 import type { Routes } from "../routing/routes.ts";
@@ -14,13 +15,13 @@ Deno.test("findAborts() evicts the oldest lists above half of the cache", async 
   };
   const peers = { call, isConnected: () => true };
   const bytesMax = 300_000;
-  const routes = {
+  const routes = fake<Routes>({
     ...newReadMemory(undefined, 2 * bytesMax),
     nodeId: 1,
     peers,
     segments: {},
     partitionNow: () => undefined,
-  } as unknown as Routes;
+  });
   const read = (segment: number) => {
     const source = { partition: "t", segment, position: 1, isLength: true, replicas: [2] };
     return findAborts(routes, source, { start: 0, end: 1 });

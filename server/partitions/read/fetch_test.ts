@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../../tests/helpers/fake.ts";
 import { batchOf, type Log } from "../../../storage/mod.ts";
 import { newReadMemory } from "../../../tests/helpers/read_memory.ts";
 import { OffsetOutOfRangeError } from "../../common/mod.ts";
@@ -20,26 +21,26 @@ function leader(
   const entry = { ...batchOf(new Uint8Array(3)), firstPosition: 0, firstOffset: 0 };
   const log = { endOffset: 1, endPosition: 1, readFromOffset: () => Promise.resolve(entry) };
   const writer = {
-    log: log as unknown as Log,
+    log: fake<Log>(log),
     get mayBeEnd() {
       return lease.isValid && !lease.isClosed;
     },
     confirmEnd: () => Promise.resolve(writer.mayBeEnd && !lease.isUnanswered),
   };
   const ends = { readableEnd: 1, committedEnd: 1, stableEnd: 1, transactions: NO_TRANSACTIONS };
-  const led = { number: 1, baseOffset: 0, ...ends, writer } as unknown as OpenSegment;
+  const led = fake<OpenSegment>({ number: 1, baseOffset: 0, ...ends, writer });
   const waits: number[] = [];
-  const routes = {
+  const routes = fake<Routes>({
     ...newReadMemory(),
     segments: { led: () => led, emitterOf: () => undefined },
-    partitionNow: () => ({ segments: [{ number: 1, count: null }] }) as unknown as PartitionInfo,
-  } as unknown as Routes;
-  const endWatcher = {
+    partitionNow: () => fake<PartitionInfo>({ segments: [{ number: 1, count: null }] }),
+  });
+  const endWatcher = fake<WatermarkWatcher>({
     waitForAny: (_places: unknown, waitMs: number) => {
       waits.push(waitMs);
-      return { done: Promise.resolve().then(() => lease.isValid = false) };
+      return { done: Promise.resolve().then(() => void (lease.isValid = false)) };
     },
-  } as unknown as WatermarkWatcher;
+  });
   return { routes, endWatcher, waits };
 }
 
@@ -158,7 +159,7 @@ Deno.test("fetchPartition() reads what this node leads, and looks further if tha
 Deno.test("fetchPartition() asks no other node for an offset that no partition reaches", async () => {
   const segment = { number: 1, baseOffset: 0, count: null, leader: 2 };
   const known = { name: "t", segments: [segment], hiddenBefore: 0 };
-  const routes = {
+  const routes = fake<Routes>({
     partitionNow: () => known,
     topicIds: { of: () => "id" },
     mayMissTombstones: () => false,
@@ -166,7 +167,7 @@ Deno.test("fetchPartition() asks no other node for an offset that no partition r
     mustFindPartition: () => Promise.resolve(known),
     segments: { led: () => undefined, replicas: { committedEntries: () => 0 } },
     callLeader: () => assert.fail("it asks"),
-  } as unknown as Routes;
+  });
   for (const count of [0, 1]) {
     const spec = { offset: 2 ** 60, count, maxBytes: 100 };
     await assert.rejects(fetchPartition(routes, "t", spec), OffsetOutOfRangeError);

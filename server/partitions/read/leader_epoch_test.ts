@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../../tests/helpers/fake.ts";
 import { FencedLeaderEpochError, UnknownLeaderEpochError } from "../../common/mod.ts";
 import type { Command } from "../../metadata/mod.ts";
 import { creation, sealing, stateAfter } from "../../../tests/helpers/metadata/mod.ts";
@@ -9,14 +10,14 @@ import type { Routes } from "../routing/routes.ts";
 function routesWith(known: Command[], news: Command[] = []) {
   const state = stateAfter(known);
   const partitionNow = (partition: string) => state.partitions.get(partition);
-  return {
+  return fake<Routes>({
     partitionNow,
-    mustFindPartition: (partition: string) => Promise.resolve(partitionNow(partition)),
+    mustFindPartition: (partition: string) => Promise.resolve(partitionNow(partition)!),
     refresh: () => {
       for (const command of news.splice(0)) state.apply(command, []);
       return Promise.resolve();
     },
-  } as unknown as Routes;
+  });
 }
 
 const RECREATED: Command[] = [

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../../tests/helpers/fake.ts";
 import { encodeBatch } from "../../../tests/helpers/messages/mod.ts";
 import { batchOf, crc32cByTables, type Log, RecordBatchBuilder } from "../../../storage/mod.ts";
 import { newReadMemory } from "../../../tests/helpers/read_memory.ts";
@@ -17,16 +18,23 @@ import { ZoneTraffic } from "../routing/zone_traffic.ts";
 
 const NO_ZONES = new ZoneTraffic(1, () => undefined);
 
+/** Returns a response as its caller receives it. These are short, so they have one piece. */
+function encodeResponse(response: Parameters<typeof readResponse.encode>[0]): Uint8Array {
+  const body = readResponse.encode(response);
+  assert.ok(body instanceof Uint8Array);
+  return body;
+}
+
 /** A replica that has accepted one entry. The test says what of it can be read. */
 function segmentsWith(written: () => boolean): Segments {
   const entry = { ...batchOf(new Uint8Array(3)), firstPosition: 0, firstOffset: 0 };
   const nothing = { ...entry, bytes: new Uint8Array(0), count: 0, entryCount: 0 };
-  const log = {
+  const log = fake<Log>({
     endOffset: 1,
     endPosition: 1,
     readFromOffset: () => Promise.resolve(written() ? entry : nothing),
-  } as unknown as Log;
-  return { mustHold: () => log, emitterOf: () => undefined } as unknown as Segments;
+  });
+  return fake<Segments>({ mustHold: () => log, emitterOf: () => undefined });
 }
 
 /** The metadata of a node that knows one partition. */
@@ -68,27 +76,30 @@ Deno.test("readSegment() asks connected nodes first", async () => {
       asked.push(node);
       if (node === 4 && asked.length === 1) return Promise.reject(new Error("it has none of it"));
       return Promise.resolve(
-        readResponse.encode({ ...batchOf(new Uint8Array(3)), firstOffset: 0 }),
+        encodeResponse({ ...batchOf(new Uint8Array(3)), firstOffset: 0 }),
       );
     },
   };
-  const routes = { nodeId: 1, peers, zones: NO_ZONES } as unknown as Routes;
-  const segment = { number: 7, replicas: [2, 3, 4] } as unknown as SegmentInfo;
+  const routes = fake<Routes>({ nodeId: 1, peers, zones: NO_ZONES });
+  const segment = fake<SegmentInfo>({ number: 7, replicas: [2, 3, 4] });
   const request = { partition: "t", segment: 7, offset: 0, count: 1, maxBytes: 100 };
   assert.equal((await readSegment(routes, segment, request)).count, 1);
   assert.deepEqual(asked, [4, 2]);
 });
 
 Deno.test("readSegment() follows a segment that has moved before this node has learned of it", async () => {
-  const stale = { number: 1, generation: 0, count: 1, replicas: [2] } as unknown as SegmentInfo;
+  const stale = fake<SegmentInfo>({ number: 1, generation: 0, count: 1, replicas: [2] });
   const segments = [stale];
   let isMoved = false;
   const { code, detail, message } = refusalOf(new UnavailableError("no replica is held here"));
-  const reply = readResponse.encode({ ...batchOf(new Uint8Array(3)), firstOffset: 0 });
-  const routes = {
+  const reply = encodeResponse({ ...batchOf(new Uint8Array(3)), firstOffset: 0 });
+  const routes = fake<Routes>({
     nodeId: 1,
     ...newReadMemory(),
-    refresh: () => Promise.resolve(segments[0] = { ...stale, replicas: [isMoved ? 3 : 2] }),
+    refresh: () => {
+      segments[0] = { ...stale, replicas: [isMoved ? 3 : 2] };
+      return Promise.resolve();
+    },
     partitionNow: () => ({ segments }),
     zones: NO_ZONES,
     peers: {
@@ -98,7 +109,7 @@ Deno.test("readSegment() follows a segment that has moved before this node has l
           ? Promise.resolve(reply)
           : Promise.reject(new RemoteError(code, message, detail)),
     },
-  } as unknown as Routes;
+  });
   const request = { partition: "t", segment: 1, offset: 0, count: 1, maxBytes: 100 };
   const read = () => readSegment(routes, stale, request).then(({ count }) => count, () => 0);
   assert.equal(await read(), 0);
@@ -109,7 +120,7 @@ Deno.test("readSegment() follows a segment that has moved before this node has l
 Deno.test("CursorSource keeps what it has read ahead until it has returned all of it", async () => {
   const packed = new RecordBatchBuilder();
   for (let i = 0; i < 2; i++) packed.add(new Uint8Array(3));
-  const routes = {
+  const routes = fake<Routes>({
     nodeId: 1,
     ...newReadMemory(),
     unpacking: new Unpacking(new SimClock()),
@@ -117,9 +128,9 @@ Deno.test("CursorSource keeps what it has read ahead until it has returned all o
     zones: NO_ZONES,
     peers: {
       isConnected: () => true,
-      call: () => Promise.resolve(readResponse.encode({ ...packed.copy(), firstOffset: 0 })),
+      call: () => Promise.resolve(encodeResponse({ ...packed.copy(), firstOffset: 0 })),
     },
-  } as unknown as Routes;
+  });
   const reader = new CursorSource(routes, "t");
   const limits = { count: 1, maxBytes: 100 };
   await reader.read(0, limits);
@@ -139,13 +150,16 @@ async function readerOfOpenSegment() {
   const led = { number: 1, committedEnd: 20, readableEnd: 0, transactions };
   const clock = new SimClock(), memory = newReadMemory(clock);
   let reads = 0;
-  const reader = new CursorSource({
-    nodeId: 1,
-    ...memory,
-    unpacking: new Unpacking(new SimClock()),
-    ...knowing(segments),
-    segments: { led: () => led, mustHold: () => (reads++, log), emitterOf: () => undefined },
-  } as unknown as Routes, "t");
+  const reader = new CursorSource(
+    fake<Routes>({
+      nodeId: 1,
+      ...memory,
+      unpacking: new Unpacking(new SimClock()),
+      ...knowing(segments),
+      segments: { led: () => led, mustHold: () => (reads++, log), emitterOf: () => undefined },
+    }),
+    "t",
+  );
   const countAt = async (offset: number, count: number) =>
     (await reader.read(offset, { count, maxBytes: 100 })).count;
   return { clock, countAt, led, reads: () => reads, store };
@@ -185,16 +199,16 @@ Deno.test("CursorSource returns single messages of batches, and unpacks them onc
   let reads = 0;
   const reply = () => {
     reads++;
-    return Promise.resolve(readResponse.encode({ ...stored.copy(), firstOffset: 0 }));
+    return Promise.resolve(encodeResponse({ ...stored.copy(), firstOffset: 0 }));
   };
-  const routes = {
+  const routes = fake<Routes>({
     nodeId: 1,
     ...newReadMemory(),
     unpacking: new Unpacking(new SimClock()),
     ...withSealed({ baseOffset: 10, count: 3 }),
     zones: NO_ZONES,
     peers: { isConnected: () => true, call: reply },
-  } as unknown as Routes;
+  });
   const reader = new CursorSource(routes, "t");
   for (const offset of [11, 12]) {
     const { bytes, count, firstOffset } = await reader.read(offset, { count: 1, maxBytes: 100 });

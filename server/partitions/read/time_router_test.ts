@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../../tests/helpers/fake.ts";
 import { type Log, RecordBatchBuilder } from "../../../storage/mod.ts";
 import { newReadMemory } from "../../../tests/helpers/read_memory.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
@@ -19,11 +20,11 @@ function logOf(timesMs: readonly number[]): Log {
     const { bytes } = records;
     return Promise.resolve({ bytes, count: 1, entryCount: 1, firstOffset: position });
   };
-  return {
+  return fake<Log>({
     endPosition: timesMs.length,
     endOffset: timesMs.length,
     readFromOffset: read,
-  } as unknown as Log;
+  });
 }
 
 /** A node that holds these segments. The leader says that the partition ends at `end()`. */
@@ -32,7 +33,7 @@ function routesWith(
   { end, logOf }: { end: () => number; logOf: (segment: number) => Log | undefined },
 ): Routes {
   const known = () => state.partitions.get("t")!;
-  return {
+  return fake<Routes>({
     ...newReadMemory(),
     nodeId: 1,
     unpacking: new Unpacking(new SimClock()),
@@ -44,11 +45,11 @@ function routesWith(
     segments: {
       emitterOf: () => undefined,
       led: () => undefined,
-      mustHold: ({ segment }: { segment: number }) => logOf(segment),
+      mustHold: ({ segment }: { segment: number }) => logOf(segment)!,
       replicas: { transactionsOf: () => null, committedEntries: () => 2 },
     },
     callLeader: () => Promise.resolve({ highWatermark: end() }),
-  } as unknown as Routes;
+  });
 }
 
 Deno.test("routeOffsetAt() finds a message from the future while its segment is sealed", async () => {
@@ -103,12 +104,12 @@ Deno.test("routeOffsetAt() unpacks few of many batches that say a wrong time", a
     new DataView(batch.buffer, batch.byteOffset).setBigInt64(35, 9000n); // its largest time
     records.addBatch(batch, { messages: 1, timestampMs: 9000 });
   }
-  const log = {
+  const log = fake<Log>({
     endPosition: count,
     endOffset: count,
     readFromOffset: () =>
       Promise.resolve({ bytes: records.copy().bytes, count, entryCount: count, firstOffset: 0 }),
-  } as unknown as Log;
+  });
   const clock = new SimClock();
   const unpacking: Unpacking = new TightUnpacking(clock, 1);
   let unpacked = 0;

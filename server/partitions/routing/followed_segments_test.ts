@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../../tests/helpers/fake.ts";
 import type { PartitionInfo } from "../../metadata/mod.ts";
 import { NO_TRANSACTIONS } from "../../replication/mod.ts";
 import { FollowedSegment, FollowedSegments } from "./followed_segments.ts";
@@ -19,7 +20,7 @@ Deno.test("FollowedSegment keeps the latest end with its own transactions", () =
 
 Deno.test("FollowedSegments forgets what it knew of a segment at its seal", () => {
   const segments = [{ number: 1, count: null }];
-  const partition = { segments } as unknown as PartitionInfo;
+  const partition = fake<PartitionInfo>({ segments });
   const all = new FollowedSegments();
   const first = all.of(partition);
   segments.push({ number: 2, count: null });

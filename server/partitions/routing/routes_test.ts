@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../../tests/helpers/fake.ts";
 import { NO_JITTER } from "../../../tests/helpers/no_jitter.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { MemoryBudget, OutcomeUnknownError, UnavailableError } from "../../common/mod.ts";
@@ -9,9 +10,9 @@ import { Routes, type RoutesParts } from "./routes.ts";
 /** Routes of a node that knows one partition, which node 2 leads. */
 function setUp() {
   const clock = new SimClock();
-  const open = { number: 1, leader: 2, replicas: [1, 2, 3], count: null } as unknown as SegmentInfo;
-  const partition = { name: "t", segments: [open] } as unknown as PartitionInfo;
-  const metadata = {
+  const open = fake<SegmentInfo>({ number: 1, leader: 2, replicas: [1, 2, 3], count: null });
+  const partition = fake<PartitionInfo>({ name: "t", segments: [open] });
+  const metadata = fake<Metadata>({
     state: { partitions: new Map([["t", partition]]) },
     changeOf: (_partition: string, ms: number) =>
       new Promise<void>((done) => {
@@ -19,16 +20,16 @@ function setUp() {
         wakes.push(done);
       }),
     wakeAll: () => wakes.splice(0).forEach((wake) => wake()),
-  } as unknown as Metadata;
+  });
   const silent = new Set<number>();
   const wakes: (() => void)[] = [];
   const away: { returned: Promise<void> | null } = { returned: null };
   const peers = {
     lastHeardMs: (id: number) => silent.has(id) ? -Infinity : clock.nowMs(),
     isConnected: () => away.returned === null,
-    connected: () => away.returned,
+    connected: () => away.returned ?? Promise.resolve(),
   };
-  const parts = {
+  const parts = fake<RoutesParts>({
     random: NO_JITTER,
     nodeId: 1,
     metadata,
@@ -36,7 +37,7 @@ function setUp() {
     memory: new MemoryBudget(clock),
     segments: {},
     peers,
-  } as unknown as RoutesParts;
+  });
   const routes = new Routes(parts);
   return { away, clock, routes, silent };
 }

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../../tests/helpers/fake.ts";
 import { decodeField } from "../../../world/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import type { PartitionInfo } from "../../metadata/mod.ts";
@@ -37,13 +38,13 @@ class Bench {
           this.#answer(decodeField(readOpenRequest, body)),
       },
     };
-    this.endWatcher = new WatermarkWatcher(routes as unknown as Routes, this.clock);
+    this.endWatcher = new WatermarkWatcher(fake<Routes>(routes), this.clock);
   }
 
   /** A partition with one open segment, its first. */
   make(partition: string, { leader, end }: { leader: number; end: number }): void {
     const segments = [{ number: 1, baseOffset: 0, count: null, leader }];
-    this.partitions.set(partition, { name: partition, segments } as unknown as PartitionInfo);
+    this.partitions.set(partition, fake<PartitionInfo>({ name: partition, segments }));
     this.ends.set(partition, end);
   }
 

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../../tests/helpers/fake.ts";
 import type { Log } from "../../../storage/mod.ts";
 import { OpenSegment } from "./open_segment.ts";
 import {
@@ -18,24 +19,24 @@ function setUp() {
     cursor: 5,
   });
   const sealFirst = () => assert.deepEqual(state.apply(seal, []), { ok: true });
-  const context = {
+  const context = fake<SegmentContext>({
     nodeId: 1,
     nodeEpoch: "epoch",
-    sourceOf: () => null,
+    sourceOf: () => ({}),
     limits: {},
-  } as unknown as SegmentContext;
+  });
   return { partition: state.partitions.get("t")!, sealFirst, context };
 }
 
 Deno.test("OpenSegment.open() opens the segment that it was called for, even if metadata changes meanwhile", async () => {
   const { partition, sealFirst, context } = setUp();
-  const log = {
+  const log = fake<Log>({
     startPosition: 0,
     endPosition: 0,
     startOffset: 0,
     endOffset: 0,
     lastControl: () => Promise.resolve(null),
-  } as unknown as Log;
+  });
   const opening = OpenSegment.open(context, partition, { log, onBusy: () => {} });
   sealFirst(); // and this node leads segment 2 as well, in another log
   const opened = await opening;
@@ -47,9 +48,9 @@ Deno.test("OpenSegment.end() takes no length from a segment that compaction has 
   const { partition, sealFirst, context } = setUp();
   const state = { partitions: new Map([["t", partition]]) };
   const log = { startPosition: 0, endPosition: 0, lastControl: () => Promise.resolve(null) };
-  const own = { log: log as unknown as Log, onBusy: () => {} };
+  const own = { log: fake<Log>(log), onBusy: () => {} };
   const opened = await OpenSegment.open(
-    { ...context, metadata: { state } as never },
+    { ...context, metadata: fake({ state }) },
     partition,
     own,
   );

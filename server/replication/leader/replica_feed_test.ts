@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../../tests/helpers/fake.ts";
 import { batchOf, type Log, type ReadResult } from "../../../storage/mod.ts";
 import { NO_JITTER } from "../../../tests/helpers/no_jitter.ts";
 import { TurnTasks } from "../../../world/mod.ts";
@@ -48,7 +49,7 @@ Deno.test("ReplicaFeed sends records that reach the disk while it reads there", 
   const clock = new SimClock();
   const sent: StreamedBatch[] = [];
   let isWritten = false;
-  const log = {
+  const log = fake<Log>({
     endPosition: 1,
     // The read begins before the record is written, and ends after it.
     read: (): Promise<ReadResult> => {
@@ -59,7 +60,7 @@ Deno.test("ReplicaFeed sends records that reach the disk while it reads there", 
       const nothing = { bytes: new Uint8Array(0), count: 0, entryCount: 0 };
       return Promise.resolve({ ...found, ...nothing });
     },
-  } as unknown as Log;
+  });
   const feed = feedOf({
     log,
     tail: new TailBuffer(1, { capacityBytes: 1000 }), // too little memory: it is not there
@@ -194,6 +195,7 @@ Deno.test("ReplicaFeed waits while its node is disconnected, and continues when 
 
 Deno.test("ReplicaFeed leaves nothing in memory for a node that never comes back", async () => {
   let handlers = 0;
+  // Unchecked cast: a thenable that counts its handlers, which a promise can't.
   const node = { then: () => void handlers++ } as unknown as Promise<void>;
   const window = new StreamWindow();
   for (let segment = 0; segment < 100; segment++) {
@@ -291,7 +293,7 @@ Deno.test("ReplicaFeed has only so much on its way to a node, however many segme
     const read = (firstPosition: number) =>
       Promise.resolve({ ...batch, firstPosition, firstOffset: 0, isContinued: false });
     return feedOf({
-      log: { endPosition: 5, read } as unknown as Log,
+      log: fake<Log>({ endPosition: 5, read }),
       ...{ tail, clock, turn, window },
       connected: () => null,
       probe: () => Promise.resolve({ end: 0, durable: 0 }),

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../../tests/helpers/fake.ts";
 import { batchOf, RecordBatchBuilder, RecordReader, TooLargeError } from "../../../storage/mod.ts";
 import { OutcomeUnknownError, READ_BYTES_MAX, SegmentClosedError } from "../../common/mod.ts";
 import type { EntrySource, SourceValues } from "./segment_context.ts";
@@ -43,7 +44,7 @@ function setUp(committed: number) {
   const source = new FakeSource();
   const trimmed = { firstOffset: 0 };
   const cursor = new SharedCursor({
-    writer: writer as unknown as SegmentWriter,
+    writer: fake<SegmentWriter>(writer),
     source,
     baseOffset: 0,
     position: 0,

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../../tests/helpers/fake.ts";
 import { NO_JITTER } from "../../../tests/helpers/no_jitter.ts";
 import { type Logger, silentLogger } from "../../../world/mod.ts";
 import { silentJobs } from "../../../tests/helpers/silent_jobs.ts";
@@ -49,13 +50,13 @@ function setUp({
   const failover = new Failover({
     random: NO_JITTER,
     jobs: silentJobs(clock),
-    metadata: {
+    metadata: fake<Metadata>({
       state,
       propose: (command: Command) => {
         proposals.push(command);
         return apply(command);
       },
-    } as unknown as Metadata,
+    }),
     link: {
       fence: (node) =>
         dead.has(node) ? Promise.reject(new Error("dead")) : fenced.then(() => empty),

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
+import { fake } from "../../../tests/helpers/fake.ts";
 import { SharedTimers, silentLogger } from "../../../world/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { RefusedError, RemoteCorruptionError } from "../../common/mod.ts";
@@ -96,7 +97,7 @@ function metadataWith(replicas: number[]) {
     return outcome.ok ? Promise.resolve() : Promise.reject(new RefusedError(outcome.reason));
   };
   propose(creation(replicas));
-  return { state, applied, metadata: { state, propose } as unknown as Metadata };
+  return { state, applied, metadata: fake<Metadata>({ state, propose }) };
 }
 
 function recoveryOf(metadata: Metadata, link: RecoveryLink, clock: SimClock) {

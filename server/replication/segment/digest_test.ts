@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../../tests/helpers/fake.ts";
 import { batchOf, crc32cByTables, type Log, type ReadResult } from "../../../storage/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
@@ -26,7 +27,7 @@ Deno.test("digestOf() throws if the log is cut during the read", async () => {
       });
     },
   };
-  await assert.rejects(digestOf(log as unknown as Log, crc32cByTables), /no record at position 1/);
+  await assert.rejects(digestOf(fake<Log>(log), crc32cByTables), /no record at position 1/);
 });
 
 Deno.test("SharedDigests reads a log once for all who ask while that takes, or soon after it", async () => {
@@ -36,7 +37,7 @@ Deno.test("SharedDigests reads a log once for all who ask while that takes, or s
     startPosition: 0,
     endPosition: 1,
     endOffset: 1,
-    damage: [] as string[],
+    damage: [] as Log["damage"],
     read: async () => {
       reads++;
       await sleep(clock, 100);
@@ -44,14 +45,14 @@ Deno.test("SharedDigests reads a log once for all who ask while that takes, or s
     },
   };
   const digests = new SharedDigests({ clock, crc32c: crc32cByTables });
-  const ask = () => digests.of(log as unknown as Log);
+  const ask = () => digests.of(fake<Log>(log));
   const first = ask();
   await clock.runFor(90);
   const second = ask();
   await clock.runFor(100);
   assert.deepEqual([await first, await ask()], [await second, await second]);
   assert.equal(reads, 1);
-  log.damage = ["a corrupt frame"];
+  log.damage = [{ firstPosition: 0, endPosition: 1, file: "data", fileOffset: 0 }];
   ask();
   assert.equal(reads, 2, "it must not say that the replica is whole");
   log.damage = [];

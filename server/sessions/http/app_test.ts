@@ -1,3 +1,4 @@
+import { fake } from "../../../tests/helpers/fake.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import assert from "node:assert/strict";
 import { UnauthenticatedError } from "../../common/mod.ts";
@@ -17,7 +18,7 @@ Deno.test("makeApp() makes the OpenAPI document once, however often strangers as
     loadConsole: null,
     names: () => ({ ownNames: [], isLocal: false }),
   };
-  const app = makeApp(parts as unknown as Parameters<typeof makeApp>[0]);
+  const app = makeApp(fake<Parameters<typeof makeApp>[0]>(parts));
   const make = app.getOpenAPI31Document;
   let made = 0;
   app.getOpenAPI31Document = (...options) => {
@@ -26,7 +27,7 @@ Deno.test("makeApp() makes the OpenAPI document once, however often strangers as
   };
   const env = { session: { client: { access: testAccess({}, { mustLogIn: true }) } } };
   for (let i = 0; i < 3; i++) {
-    const answer = await app.request("/openapi.json", {}, env as unknown as AppEnv["Bindings"]);
+    const answer = await app.request("/openapi.json", {}, fake<AppEnv["Bindings"]>(env));
     assert.equal((await answer.json()).openapi, "3.1.0");
   }
   assert.equal(made, 1);
@@ -35,7 +36,7 @@ Deno.test("makeApp() makes the OpenAPI document once, however often strangers as
 Deno.test("makeApp() lets people log in behind a proxy also where everybody may do something", async () => {
   const names = () => ({ ownNames: [], isLocal: false });
   const parts = { loadConsole: null, names };
-  const app = makeApp(parts as unknown as Parameters<typeof makeApp>[0]);
+  const app = makeApp(fake<Parameters<typeof makeApp>[0]>(parts));
   const logIn = () => Promise.reject(new UnauthenticatedError("wrong password"));
   const access = testAccess({}, { logIn });
   const client = {
@@ -44,7 +45,7 @@ Deno.test("makeApp() lets people log in behind a proxy also where everybody may 
     openAccess: () => access,
     awaitQuota: () => Promise.resolve(),
   };
-  const env = { session: { client } } as unknown as AppEnv["Bindings"];
+  const env = fake<AppEnv["Bindings"]>({ session: { client } });
   const ask = async (path: string, body: unknown) => {
     const headers = { "content-type": "application/json", origin: "http://console.example.com" };
     const request = { method: "POST", headers, body: JSON.stringify(body) };
@@ -75,9 +76,9 @@ Deno.test("makeApp() gives metrics without a login only if the node was started 
       },
       names: () => ({ ownNames: [], isLocal: false }),
     };
-    const app = makeApp(parts as unknown as Parameters<typeof makeApp>[0]);
+    const app = makeApp(fake<Parameters<typeof makeApp>[0]>(parts));
     const url = `http://${host}:8080/metrics`;
-    return (await app.request(url, {}, env as unknown as AppEnv["Bindings"])).status;
+    return (await app.request(url, {}, fake<AppEnv["Bindings"]>(env))).status;
   };
   assert.equal(await statusOf("db1", false), 401);
   assert.equal(await statusOf("db1", true), 200);

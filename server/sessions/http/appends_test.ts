@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../../tests/helpers/fake.ts";
 import { crc32cByTables, DiskFullError } from "../../../storage/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { RealClock } from "../../../world/real/mod.ts";
@@ -25,11 +26,11 @@ Deno.test("appendLines() says how many lines were stored before one that was ref
     end += recordCount;
     return end - recordCount;
   };
-  const broker = {
+  const broker = fake<Broker>({
     describeTopic: () => Promise.resolve(null),
     openAppends: () => ({ append }),
     partitions: { forKey: () => Promise.resolve("logs") },
-  } as unknown as Broker;
+  });
   async function* lines(): AsyncGenerator<Uint8Array> {
     for (const length of [100, 300_000, 300_000, 100]) {
       yield new TextEncoder().encode(`${"x".repeat(length)}\n`);
@@ -59,11 +60,11 @@ Deno.test("appendLines() makes no batches that are larger than the topic takes",
     end += recordCount;
     return end - recordCount;
   };
-  const broker = {
+  const broker = fake<Broker>({
     describeTopic: () => Promise.resolve({ settings: { "max.message.bytes": "1000" } }),
     openAppends: () => ({ append }),
     partitions: { forKey: () => Promise.resolve("logs") },
-  } as unknown as Broker;
+  });
   async function* lines(): AsyncGenerator<Uint8Array> {
     await Promise.resolve();
     yield new TextEncoder().encode(`${"x".repeat(100)}\n`.repeat(200) + "x".repeat(900));
@@ -84,11 +85,11 @@ Deno.test("appendMessages() says whether other partitions have stored some of th
     if (failing.has(partition)) throw refusal;
     return 7;
   };
-  const broker = {
+  const broker = fake<Broker>({
     tables: { partitionsWith: () => Promise.resolve(null) },
     openAppends: () => ({ append }),
-    partitions: { forKey: (_name: string, { key }: { key: Uint8Array }) => `logs/${key}` },
-  } as unknown as Broker;
+    partitions: { forKey: (_name, { key }) => Promise.resolve(`logs/${key}`) },
+  });
   const clock = new RealClock();
   const parts = { broker, clock, connection: 0, crc32c: crc32cByTables, maxFrameBytes: 1e6 };
   const messages = [0, 1, 1].map((key) => ({ key: Uint8Array.of(key), value: null, headers: [] }));

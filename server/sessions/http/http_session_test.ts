@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import type { IncomingMessage } from "node:http";
+import { fake } from "../../../tests/helpers/fake.ts";
 import { crc32cByTables } from "../../../storage/mod.ts";
 import { type Connection, sleep } from "../../../world/mod.ts";
 import { RealClock } from "../../../world/real/mod.ts";
@@ -52,12 +53,12 @@ class TestClient {
     const { clock } = this;
     this.#longMessages = other === undefined ? new MemoryPool(9e6, clock) : other.#longMessages;
     const memory = this.memory = other?.memory ?? new MemoryBroker();
-    const broker = Object.assign(memory, {
+    const broker = fake<Broker>(Object.assign(memory, {
       partitions: {
         forKey: async (name: string) => (await memory.describeTopic(name, { create: true }))!.name,
       },
       metrics: () => Promise.reject(new Error("not needed")),
-    }) as unknown as Broker;
+    }));
     const access = testAccess(broker, fields);
     this.open = other?.open ?? openHttp({
       crc32c: crc32cByTables,
@@ -423,10 +424,10 @@ Deno.test("HttpSession reads on in partitions that a topic has got since", async
   await memory.describeTopic("logs", { create: true });
   const never = () => ({ done: new Promise<void>(() => {}), cancel: () => {} });
   let growth = (): Growth => never();
-  const broker = Object.assign(memory, {
+  const broker = fake<Broker>(Object.assign(memory, {
     growth: () => growth(),
     partitions: { forKey: () => Promise.resolve("logs") },
-  }) as unknown as Broker;
+  }));
   const connect = () => new TestClient({ broker: () => broker });
   const [client, live] = [connect(), connect()];
   const read = async (query: string) => {
@@ -466,9 +467,9 @@ Deno.test("HttpSession adds no partitions to a topic if its settings are refused
   await memory.describeTopic("logs", { create: true });
   const client = new TestClient({
     broker: () =>
-      Object.assign(memory, {
+      fake<Broker>(Object.assign(memory, {
         changeSettings: () => Promise.reject(new InvalidSettingError("it can't change")),
-      }) as unknown as Broker,
+      })),
   });
   const body = '{"partitions":3,"settings":{"replication.factor":"2"}}';
   await client.send(
@@ -506,7 +507,7 @@ Deno.test("HttpSession stops to look for live messages when the client has gone"
     return wait;
   };
   const client = new TestClient({
-    broker: () => Object.assign(memory, { growth }) as unknown as Broker,
+    broker: () => fake<Broker>(Object.assign(memory, { growth })),
   });
   await client.send("GET /v1/topics/logs/messages/live?offset=0 HTTP/1.1\nHost: localhost\n\n");
   await until(() => waits.length === 1);

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../../tests/helpers/fake.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { MemoryBroker } from "../../../tests/helpers/kafka/mod.ts";
 import { sleep } from "../../../world/mod.ts";
@@ -14,7 +15,7 @@ Deno.test("liveEvents() holds nothing but the event for a client that doesn't ta
   const found = { value: "x".repeat(100_000) };
   const reader = {
     places: new Map([[0, 0]]),
-    next: () => Promise.resolve({ found } as unknown as ReadMessage),
+    next: () => Promise.resolve(fake<ReadMessage>({ found })),
     forget: () => void calls.push("forget"),
   };
   const ended = new AbortController();
@@ -40,7 +41,7 @@ Deno.test("liveEvents() sends what it has on a topic whose end it never reaches"
   const clock = new SimClock();
   const reader = {
     places: new Map([[0, 0]]),
-    next: () => sleep(clock, 5).then(() => ({ found: { value: "x" } } as unknown as ReadMessage)),
+    next: () => sleep(clock, 5).then(() => (fake<ReadMessage>({ found: { value: "x" } }))),
     forget: () => {},
   };
   const ended = new AbortController().signal;

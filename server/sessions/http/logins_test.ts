@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../../tests/helpers/fake.ts";
 import { RealClock } from "../../../world/real/mod.ts";
 import { UnauthenticatedError } from "../../common/mod.ts";
 import { memoryUsers } from "../../../tests/helpers/users/mod.ts";
@@ -15,7 +16,7 @@ Deno.test("accessOf() checks a login once for each connection, until the passwor
     awaitQuota: () => Promise.resolve(),
     clock: new RealClock(),
   };
-  const session = { client, lastLogin: null } as unknown as HttpSession;
+  const session = fake<HttpSession>({ client, lastLogin: null });
   const ask = (password: string) => {
     const headers = { authorization: `Basic ${btoa(`alice:${password}`)}` };
     return accessOf(new Request("http://localhost/", { headers }), session);

@@ -126,6 +126,7 @@ export function* decodeInSteps(frame: Uint8Array): Steps<Request> {
   const isFlexible = version >= api.schema.flexible;
   if (isFlexible) yield* decodeFieldsInSteps(NO_FIELDS, reader, { version, isFlexible });
   const body = yield* decodeFieldsInSteps(api.request, reader, { version, isFlexible });
+  // Unchecked cast: the body was decoded with the schema of this API.
   return { api: api.name, apiKey, version, correlationId, clientId, body } as unknown as Request;
 }
 

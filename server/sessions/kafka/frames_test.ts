@@ -131,6 +131,7 @@ Deno.test("encodeResponse() writes what a client reads, in every version of ever
   for (const { api, schema, version, isFlexible } of API_VERSIONS) {
     const property = fc.property(anyFields(schema.response, version), fc.integer(), (body, id) => {
       const header = { api, version, correlationId: id };
+      // Unchecked cast: the body is generated from the API's schema at run time.
       const reader = new WireReader(concatBytes(encodeResponse(header, body as never)));
       assert.equal(reader.int32(), reader.remainingBytes);
       assert.equal(reader.int32(), id);

@@ -618,6 +618,7 @@ export class KafkaSession implements Session {
 }
 
 function schemaOf(api: ApiName): ApiSchema & { readonly handle: Handler<ApiSchema> } {
+  // Unchecked cast: the caller passes each handler only requests of its own API.
   return APIS[api] as unknown as ReturnType<typeof schemaOf>;
 }
 

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../../tests/helpers/fake.ts";
 import type { NodeMetrics, TopicState } from "../../../client/report_types.ts";
 import { RequestWriter } from "../../../client/wire/mod.ts";
 import { DiskFullError, RecordBatchBuilder } from "../../../storage/mod.ts";
@@ -56,7 +57,7 @@ class FakeBroker implements Partial<Broker> {
     });
   }
 
-  state = (topic: string) => Promise.resolve({ topic } as unknown as TopicState);
+  state = (topic: string) => Promise.resolve(fake<TopicState>({ topic }));
   raftReport = () => Promise.resolve({ id: 1 } as NodeMetrics);
   removeNode(id: number): Promise<void> {
     this.calls.push(`remove ${id}`);

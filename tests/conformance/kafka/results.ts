@@ -76,8 +76,8 @@ const ACCEPTED_SKIP = /^\S+ is not installed$|^can't be installed here/;
 export function parseResult(line: string): Result | null {
   const match = /^(PASS|FAIL|SKIP) {2}(.+?) +([\d?]+)s {2}(.*)$/.exec(line);
   if (match === null) return null;
-  const [, verdict, name, seconds, why] = match as unknown as [string, Verdict, ...string[]];
-  return { verdict, name: name!, seconds: seconds!, why: why!.trim() };
+  const [, verdict, name, seconds, why] = match;
+  return { verdict: verdict as Verdict, name: name!, seconds: seconds!, why: why!.trim() };
 }
 
 /** Compares a result with the table. A test that doesn't pass for a known reason counts as skipped. */

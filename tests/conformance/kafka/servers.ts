@@ -5,7 +5,7 @@
  */
 
 import { readOwnerToken, readPem } from "../../../cli/common/mod.ts";
-import { findFreePorts, LocalCluster, LocalNode } from "../../../cli/local/mod.ts";
+import { findFreePorts, LocalCluster, LocalNode } from "../../../tools/local/mod.ts";
 import { WalrusClient } from "../../../client/mod.ts";
 import type { Right } from "../../../server/sessions/http/api.ts";
 import { inFolder } from "../../helpers/world/mod.ts";

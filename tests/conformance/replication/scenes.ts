@@ -13,7 +13,7 @@ const ALL: readonly number[] = NODES;
 
 /** One event of segment 1, unless `fields` has another one. */
 export function on(node: number, kind: TraceEvent["kind"], fields: object = {}): TraceEvent {
-  return { node, kind, partition: "t", segment: 1, ...fields } as unknown as TraceEvent;
+  return { node, kind, partition: "t", segment: 1, ...fields } as TraceEvent;
 }
 
 /** A process starts. `kept` is the length of the segment's log. */

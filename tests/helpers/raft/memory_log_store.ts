@@ -5,6 +5,7 @@
  * @module
  */
 
+import { fake } from "../fake.ts";
 import {
   type Log,
   type LogOptions,
@@ -130,6 +131,6 @@ export class MemoryLogStore {
   }
   /** For the driver, which uses only these methods. */
   asLogStore(): LogStore {
-    return this as unknown as LogStore;
+    return fake<LogStore>(this);
   }
 }

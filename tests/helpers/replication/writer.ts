@@ -4,6 +4,7 @@
  * @module
  */
 
+import { fake } from "../fake.ts";
 import type { LogStore, RecordBatch } from "../../../storage/mod.ts";
 import { simulatedStore } from "../storage/mod.ts";
 import type { SimClock, SimDrive } from "../../sim/world/mod.ts";
@@ -56,7 +57,7 @@ export async function openWriter(
     leases: { isValid: true } as Leases,
     endQuestions: { ask: () => ANSWERED },
     coarseClock: clock,
-    meter: { add: () => {} } as unknown as AppendMeter,
+    meter: fake<AppendMeter>({ add: () => {} }),
     room: {
       isFull: false,
       mayFit,

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../../../tests/helpers/fake.ts";
 import { crc32cByTables, RecordBatchBuilder } from "../../../../storage/mod.ts";
 import { RealClock } from "../../../../world/real/mod.ts";
 import { addValues, producedBatch } from "../../../../tests/helpers/messages/mod.ts";
@@ -33,19 +34,19 @@ async function answer(found: FoundEntries, { maxBytes = 50_000, takesParts = fal
   const budgets = testBudgets(clock, { responses: new BufferBudget(maxBytes) });
   const releases: (() => void)[] = [];
   const fetch = () => Promise.resolve({ ...found, firstOffset: 0, highWatermark: found.count });
-  const call = {
+  const call = fake<Call>({
     ...{ budgets, clock, client: { isSarama: false }, parts: { crc32c: crc32cByTables } },
     broker: Object.assign(new MemoryBroker(), { fetch, nothingFrom: () => null }),
     ...{ delayMs: () => 0, isFinishing: () => false, takesParts: () => takesParts },
     long: new LongMessages(budgets.longMessages, idleConnection()),
     onSent: (release: () => void) => releases.push(release),
-  } as unknown as Call;
+  });
   const place = { partition: 0, fetchOffset: 0, currentLeaderEpoch: -1 };
   const partitions = [{ ...place, partitionMaxBytes: maxBytes }];
   const limits = { maxBytes, maxWaitMs: 0, minBytes: 1, sessionEpoch: -1 };
   const request = { ...limits, topics: [{ topic: "t", partitions }] };
   const { responses } = (await fetchMessages.handle(
-    request as unknown as RequestOf<"Fetch">,
+    fake<RequestOf<"Fetch">>(request),
     call,
   ))!;
   const records = responses[0]!.partitions[0]!.records as Uint8Array[];
@@ -91,17 +92,17 @@ Deno.test("Fetch yields between many partitions that it redirects to another rep
     askLeaders: () => {},
     countSent: () => {},
   };
-  const call = {
+  const call = fake<Call>({
     ...{ clock, delayMs: () => 0, onSent: () => {} },
     budgets: { turns: { isTimeUp: true, nextAfter } },
     broker: Object.assign(new MemoryBroker(), { zoneFetch: () => zone, nothingFrom: () => ({}) }),
-  } as unknown as Call;
+  });
   const place = { partition: 0, fetchOffset: 0, currentLeaderEpoch: -1 };
   const topics = [
     { topic: "idle", partitions: [place] },
     { topic: "t", partitions: Array(50).fill(place) },
   ];
   const request = { maxBytes: 1, maxWaitMs: 0, minBytes: 1, sessionEpoch: -1, rackId: "a", topics };
-  await fetchMessages.handle(request as unknown as RequestOf<"Fetch">, call);
+  await fetchMessages.handle(fake<RequestOf<"Fetch">>(request), call);
   assert.deepEqual(steps, [16, 32, 48]);
 });

@@ -17,7 +17,7 @@ async function guarded(): Promise<() => TestClient> {
 
 async function nodeWithUser() {
   const broker = new MemoryBroker();
-  await broker.createTopic("t", { partitions: 1, settings: {} as never });
+  await broker.createTopic("t", { partitions: 1, settings: {} });
   const { control, users } = memoryUsers(() => broker);
   await users.put(USER.user, { password: USER.password });
   await users.changeRights(USER.user, {

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { pbkdf2Sync } from "node:crypto";
+import { fake } from "../../../../tests/helpers/fake.ts";
 import { memoryUsers } from "../../../../tests/helpers/users/mod.ts";
 import type { Call } from "./api.ts";
 import { ERROR_CODES } from "../codec/mod.ts";
@@ -86,7 +87,7 @@ Deno.test("AlterUserScramCredentials doesn't look through all names for each of 
       return `u${i}`;
     },
   }));
-  const call = { broker: new MemoryBroker() } as unknown as Call;
+  const call = fake<Call>({ broker: new MemoryBroker() });
   const request = { deletions, upsertions: [] };
   const { results } = (await alterUserScramCredentials.handle(request, call))!;
   assert.equal(results.length, deletions.length);

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fake } from "../../../../tests/helpers/fake.ts";
 import type { Broker } from "../../../broker/mod.ts";
 import {
   type NodeShareSessions,
@@ -9,7 +10,7 @@ import {
 
 /** Opens sessions until one is refused. Returns how many there are, and the error. */
 function openAll(user: string, connection: () => ShareSessions): [number, string] {
-  const broker = { queues: { workerOf: () => user } } as unknown as Broker;
+  const broker = fake<Broker>({ queues: { workerOf: () => user } });
   for (let count = 0;; count++) {
     try {
       connection().mustFind(

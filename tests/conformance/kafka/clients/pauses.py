@@ -1,4 +1,4 @@
-"""librdkafka with default settings for tests/cluster/bench_clients.ts, which explains arguments and lines."""
+"""librdkafka with default settings for bench/cluster/clients.ts, which explains arguments and lines."""
 import itertools, sys, time
 from confluent_kafka import Consumer, Producer
 

@@ -1,0 +1,111 @@
+/**
+ * The list of benchmarks. Each is a program whose module comment explains its arguments.
+ *
+ * @module
+ */
+
+/** One benchmark. */
+export interface Benchmark {
+  /** What it measures, in one line. */
+  readonly summary: string;
+  readonly program: URL;
+  /** The program answers `--help` itself. */
+  readonly hasHelp?: boolean;
+}
+
+/** All benchmarks, by the name that `deno task benchmarks` takes. */
+export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
+  compare: {
+    summary: "this version in turns with Kafka, Redis and another version",
+    program: new URL("peers/main.ts", import.meta.url),
+    hasHelp: true,
+  },
+  "compare-storage": {
+    summary: "the storage engine beside other engines",
+    program: new URL("peers/storage.ts", import.meta.url),
+  },
+  "compare-workers": {
+    summary: "failing share consumers, on Walrus and on Kafka",
+    program: new URL("peers/workers.ts", import.meta.url),
+  },
+  storage: {
+    summary: "the storage engine",
+    program: new URL("storage/main.ts", import.meta.url),
+  },
+  raft: {
+    summary: "Raft's core and driver",
+    program: new URL("raft/main.ts", import.meta.url),
+  },
+  "raft-processes": {
+    summary: "Raft on three processes: rates, idle cost, failover",
+    program: new URL("raft/processes.ts", import.meta.url),
+  },
+  compaction: {
+    summary: "disk space, read time and memory of compacted topics",
+    program: new URL("peers/compaction.ts", import.meta.url),
+  },
+  backup: {
+    summary: "latency, throughput and requests of the backup",
+    program: new URL("peers/bucket.ts", import.meta.url),
+  },
+  "tiered-reads": {
+    summary: "reads from a slow bucket beside reads from a disk",
+    program: new URL("cluster/old_data.ts", import.meta.url),
+  },
+  "sealed-reads": {
+    summary: "reads through a node with and without a replica",
+    program: new URL("cluster/sealed_reads.ts", import.meta.url),
+  },
+  paths: {
+    summary: "CPU time per message of each path through a cluster",
+    program: new URL("cluster/paths.ts", import.meta.url),
+  },
+  idle: {
+    summary: "CPU time of idle nodes",
+    program: new URL("cluster/idle.ts", import.meta.url),
+  },
+  failover: {
+    summary: "unavailability at failovers and rollovers",
+    program: new URL("cluster/failover.ts", import.meta.url),
+  },
+  "client-pauses": {
+    summary: "pauses of clients at kills and rolling restarts",
+    program: new URL("cluster/clients.ts", import.meta.url),
+  },
+  scaling: {
+    summary: "cost by connections, topics, segments and nodes",
+    program: new URL("scaling/main.ts", import.meta.url),
+  },
+  partitions: {
+    summary: "10,000 partitions: memory, restart, failover",
+    program: new URL("scaling/partitions.ts", import.meta.url),
+  },
+  groups: {
+    summary: "many consumer groups on one node",
+    program: new URL("scaling/groups.ts", import.meta.url),
+  },
+  "lone-appends": {
+    summary: "appends of one message to each of many partitions",
+    program: new URL("scaling/lone_appends.ts", import.meta.url),
+  },
+  terabytes: {
+    summary: "a node with 20 TB: start, memory, a full disk",
+    program: new URL("scaling/terabytes.ts", import.meta.url),
+  },
+  "aged-metadata": {
+    summary: "a node with ten million segments in the bucket",
+    program: new URL("scaling/aged_metadata.ts", import.meta.url),
+  },
+  "aged-cluster": {
+    summary: "failover, join and restore of a simulated old cluster",
+    program: new URL("scaling/aged_cluster.ts", import.meta.url),
+  },
+  attacks: {
+    summary: "latency of other clients during attacks",
+    program: new URL("scaling/attacks.ts", import.meta.url),
+  },
+  "memory-limit": {
+    summary: "a node in a cgroup of 512 MiB under full load",
+    program: new URL("scaling/memory_limit.ts", import.meta.url),
+  },
+};

@@ -1,0 +1,93 @@
+/**
+ * Rows with Kafka's protocol and one partition, beside a Kafka that answers before it syncs.
+ *
+ * @module
+ */
+
+import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
+import { encodeBatch } from "../../../tests/helpers/messages/mod.ts";
+import { generate, MEMORY, MESSAGE_BYTES, metered, type Row } from "../row.ts";
+import { fill, leaderPort } from "../topics.ts";
+import { KafkaDialect } from "../wire/kafka_dialect.ts";
+
+const TOPIC = "batches";
+/** So many fill a batch of 64 KiB in Kafka's producer. */
+const BATCH_MESSAGES = 89;
+/** What a consumer reads, for each second of a turn. It is the same for all servers, since joining takes a fixed time. */
+const READ_MESSAGES_PER_SECOND = 600_000;
+/** Consumers in a turn, one after the other. A single one is done so soon that one pause of Java decides the round. */
+const CONSUMERS = 3;
+const TOOLS = new URL("./Tools.java", import.meta.url);
+
+const dialect = () => new KafkaDialect(TOPIC, BATCH_MESSAGES);
+
+/** `kafka-producer-perf-test.sh`. */
+export const producer: Row = {
+  title: "Kafka's own producer, batches of 64 KiB, messages of 726 B",
+  peers: ["kafka"],
+  java: TOOLS,
+  compared: ["messages/s", "µs a message"],
+  goals: { "messages/s ÷ kafka": ["≥", 1] },
+  prepare: ({ server }) => dialect().prepare(server.ports[0]!),
+  async load(turn) {
+    const { counts, java, keep, server } = turn, count = counts.of(TOPIC);
+    const ask = () => java.ask(server, TOPIC, "produce", count, MESSAGE_BYTES);
+    const { mib, result: [perSecond, p99Ms], us } = await metered(turn, ask);
+    counts.note(TOPIC, perSecond!);
+    keep("messages/s", perSecond!);
+    keep("p99 ms", p99Ms!);
+    keep("µs a message", us / count);
+    keep(MEMORY, mib);
+  },
+};
+
+/** `kafka-consumer-perf-test.sh`. The messages are in the page cache, if the server has left them there. */
+export const consumer: Row = {
+  title: "Kafka's own consumer, from the beginning, in a new group without a rebalance delay",
+  peers: ["kafka"],
+  java: TOOLS,
+  compared: ["messages/s", "messages/s after joining"],
+  goals: { "messages/s ÷ kafka": ["≥", 1.2] },
+  async prepare({ seconds, server }) {
+    await dialect().prepare(server.ports[0]!);
+    const value = crypto.getRandomValues(new Uint8Array(MESSAGE_BYTES));
+    const message = { timestampMs: Date.now(), key: null, value, headers: [] };
+    const all = Array.from({ length: BATCH_MESSAGES }, (_, offset) => ({ ...message, offset }));
+    const count = Math.ceil(seconds * READ_MESSAGES_PER_SECOND / BATCH_MESSAGES);
+    await fill(server, TOPIC, Array(count).fill(encodeBatch(all, { leaderEpoch: -1, crc32c })));
+  },
+  async load(turn) {
+    const { java, keep, seconds, server } = turn;
+    const count = Math.ceil(seconds * READ_MESSAGES_PER_SECOND);
+    let allSeconds = 0, joinedSeconds = 0;
+    const { mib, us } = await metered(turn, async () => {
+      for (let done = 0; done < CONSUMERS; done++) {
+        const [perSecond, afterJoining, read] = await java.ask(server, TOPIC, "consume", count);
+        if (read! < count) throw new Error(`The consumer got ${read} of ${count} messages.`);
+        allSeconds += count / perSecond!;
+        joinedSeconds += count / afterJoining!;
+      }
+    });
+    keep("messages/s", CONSUMERS * count / allSeconds);
+    keep("messages/s after joining", CONSUMERS * count / joinedSeconds);
+    keep("µs a message", us / (CONSUMERS * count));
+    keep(MEMORY, mib);
+  },
+};
+
+/** What a producer would get that needs no processor itself. */
+export const load: Row = {
+  title: "one Produce request of 64 KiB again and again, 5 in flight",
+  peers: ["kafka"],
+  compared: ["batches/s", "µs a batch"],
+  goals: {
+    "batches/s": ["≥", 5000],
+    "µs a batch": ["≤", 130],
+    [MEMORY]: ["≤", 143], // 150 MB
+  },
+  prepare: ({ server }) => dialect().prepare(server.ports[0]!),
+  async load(turn) {
+    const plan = { connections: 1, group: 5, ports: [await leaderPort(turn.server, TOPIC)] };
+    turn.keep(MEMORY, (await generate(turn, { ...plan, dialect: dialect(), unit: "batch" })).mib);
+  },
+};

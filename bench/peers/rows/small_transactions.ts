@@ -1,0 +1,103 @@
+/**
+ * Producers that write one message at a time, each in a transaction of its own (the new protocol), or without. They speak
+ * the protocol themselves: a hundred of Kafka's clients would need more processor time than the server.
+ *
+ * @module
+ */
+
+import { BatchWriter, NO_PRODUCER } from "../../../server/messages/mod.ts";
+import type { KafkaConnection } from "../../../server/sessions/kafka/client/mod.ts";
+import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
+import { connectKafka, pause } from "../../../tests/cluster/mod.ts";
+
+const TIMEOUT_MS = 60_000;
+const RETRY_MS = 2;
+/** After these errors the request is sent again: the topic, the coordinator or the last transaction isn't ready. */
+const PASSING: readonly number[] = [3, 6, 14, 15, 16, 19, 51];
+
+/** What the producers do. */
+export interface SmallLoad {
+  /** It has one partition. */
+  readonly topic: string;
+  /** Where the messages are sent. */
+  readonly port: number;
+  readonly producers: number;
+  readonly isTransactional: boolean;
+  readonly valueBytes: number;
+  readonly seconds: number;
+  /** Called when all producers are ready, and the time begins. */
+  readonly onStart?: () => void;
+}
+
+/** Returns how long each message took, with its commit, in milliseconds and in ascending order. */
+export async function runSmallLoad(load: SmallLoad): Promise<Float64Array> {
+  const connections: KafkaConnection[] = [];
+  const connect = async (port: number) =>
+    connections[connections.push(await connectKafka(port)) - 1]!;
+  try {
+    const producers = await Promise.all(
+      Array.from({ length: load.producers }, (_, i) => producerOf(load, `small-${i}`, connect)),
+    );
+    load.onStart?.();
+    const timesMs: number[] = [];
+    const endMs = performance.now() + load.seconds * 1000;
+    await Promise.all(producers.map(async (write) => {
+      for (let startMs; (startMs = performance.now()) < endMs;) {
+        await write();
+        timesMs.push(performance.now() - startMs);
+      }
+    }));
+    return Float64Array.from(timesMs).sort();
+  } finally {
+    for (const connection of connections) connection.close();
+  }
+}
+
+/** The client port of the node that coordinates this transactional id. */
+export async function coordinatorPort(kafka: KafkaConnection, key: string): Promise<number> {
+  return (await answerOf(() => kafka.ask("FindCoordinator", 2, { key, keyType: 1 }))).port;
+}
+
+/** Returns what writes one message. */
+async function producerOf(
+  { isTransactional, port, topic, valueBytes }: SmallLoad,
+  transactionalId: string,
+  connect: (port: number) => Promise<KafkaConnection>,
+): Promise<() => Promise<unknown>> {
+  const leader = await connect(port);
+  const value = new Uint8Array(valueBytes);
+  let producer = NO_PRODUCER;
+  const produce = () => {
+    const writer = new BatchWriter(valueBytes + 32);
+    writer.addFields({ offset: 0, timestampMs: Date.now() }, [null, value]);
+    const records = writer.finish({ leaderEpoch: -1, crc32c, producer });
+    const request = {
+      ...{ acks: -1, timeoutMs: TIMEOUT_MS },
+      transactionalId: isTransactional ? transactionalId : null,
+      topicData: [{ name: topic, partitionData: [{ index: 0, records }] }],
+    };
+    return answerOf(async () =>
+      (await leader.ask("Produce", 12, request)).responses[0]!.partitionResponses[0]!
+    );
+  };
+  if (!isTransactional) return produce;
+  const coordinator = await connect(await coordinatorPort(leader, transactionalId));
+  const become = ({ producerEpoch, producerId }: { producerId: bigint; producerEpoch: number }) =>
+    producer = { producerId, producerEpoch, baseSequence: 0, isTransactional };
+  const start = { transactionalId, transactionTimeoutMs: TIMEOUT_MS };
+  become(await answerOf(() => coordinator.ask("InitProducerId", 2, start)));
+  return async () => {
+    await produce();
+    const end = { transactionalId, ...producer, committed: true };
+    become(await answerOf(() => coordinator.ask("EndTxn", 5, end)));
+  };
+}
+
+async function answerOf<T extends { errorCode: number }>(ask: () => Promise<T>): Promise<T> {
+  for (const endMs = performance.now() + TIMEOUT_MS;; await pause(RETRY_MS)) {
+    const answer = await ask();
+    if (answer.errorCode === 0) return answer;
+    if (PASSING.includes(answer.errorCode) && performance.now() < endMs) continue;
+    throw new Error(`A request has failed with the error ${answer.errorCode}.`);
+  }
+}

@@ -1,0 +1,129 @@
+/**
+ * Finds or builds the servers that are compared over TCP, in `.cache/peers`. Each is optional.
+ *
+ * @module
+ */
+
+import { resolve } from "node:path";
+import { fileURLToPath } from "node:url";
+import type { Tools } from "./servers.ts";
+import { exists } from "../../../ffi/build.ts";
+
+const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
+const CACHE = `${ROOT}.cache/peers`;
+const ECHO_SOURCE = fileURLToPath(new URL("./echo_server.c", import.meta.url));
+const LOAD_SOURCE = fileURLToPath(new URL("./load.c", import.meta.url));
+const NATS_VERSION = "v2.15.2";
+const KAFKA_VERSION = "4.4.0";
+const SLF4J_VERSION = "1.7.36";
+
+/** How each tool is found or built. */
+const FINDERS: Readonly<Record<keyof Tools, () => Promise<string>>> = {
+  load: () => compile("load", LOAD_SOURCE),
+  echo: () => compile("echo_server", ECHO_SOURCE),
+  redis: () => findOnPath("redis-server"),
+  nats: findNats,
+  kafka: findKafka,
+};
+
+/** The tools that were found, and why the others are missing. */
+export interface FoundTools {
+  tools: Tools;
+  missing: Map<keyof Tools, string>;
+}
+
+/** Finds these tools, or builds them with the C compiler, Go or Maven of this machine. */
+export async function findTools(names: ReadonlySet<keyof Tools>): Promise<FoundTools> {
+  await Deno.mkdir(CACHE, { recursive: true });
+  const missing = new Map<keyof Tools, string>();
+  const tools: Tools = { load: "", echo: "", redis: "", nats: "", kafka: "" };
+  for (const name of names) {
+    try {
+      tools[name] = await FINDERS[name]();
+    } catch (error) {
+      missing.set(name, (error as Error).message);
+    }
+  }
+  return { tools, missing };
+}
+
+async function compile(name: string, source: string): Promise<string> {
+  const path = `${CACHE}/${name}`;
+  // Another test may be running the program.
+  const made = `${path}.${crypto.randomUUID()}`;
+  await runProgram("cc", ["-O2", "-Wall", "-Wextra", "-o", made, source]);
+  await Deno.rename(made, path);
+  return path;
+}
+
+async function findOnPath(program: string): Promise<string> {
+  await runProgram(program, ["--version"]);
+  return program;
+}
+
+async function findNats(): Promise<string> {
+  const path = `${CACHE}/nats-server`;
+  if (await exists(path)) return path;
+  const module = `github.com/nats-io/nats-server/v2@${NATS_VERSION}`;
+  await runProgram("go", ["install", module], { GOBIN: CACHE });
+  return path;
+}
+
+/**
+ * Downloads Kafka's published artifacts with Maven: a project that has only dependencies, copied to one folder.
+ *
+ * @throws if there is no Maven.
+ */
+async function findKafka(): Promise<string> {
+  const folder = `${CACHE}/kafka-${KAFKA_VERSION}`;
+  if (await exists(`${folder}/downloaded`)) return folder;
+  await Deno.mkdir(folder, { recursive: true });
+  const dependencies = [
+    ["org.apache.kafka", "kafka_2.13", KAFKA_VERSION],
+    ["org.apache.kafka", "kafka-tools", KAFKA_VERSION],
+    ["org.slf4j", "slf4j-nop", SLF4J_VERSION],
+  ].map(([group, artifact, version]) =>
+    `<dependency><groupId>${group}</groupId><artifactId>${artifact}</artifactId>` +
+    `<version>${version}</version></dependency>`
+  );
+  const project = `<project><modelVersion>4.0.0</modelVersion><groupId>peer</groupId>` +
+    `<artifactId>peer</artifactId><version>1</version><dependencies>` +
+    `${dependencies.join("")}</dependencies></project>`;
+  await Deno.writeTextFile(`${folder}/pom.xml`, project);
+  const goal = ["dependency:copy-dependencies", `-DoutputDirectory=${folder}`];
+  await runProgram("mvn", ["-q", "-f", `${folder}/pom.xml`, ...goal]);
+  await Deno.writeTextFile(`${folder}/downloaded`, "");
+  return folder;
+}
+
+/** The folder of another version of the source. `version` is a folder, or a commit of this repository. */
+export async function findSource(version: string): Promise<string> {
+  if (await exists(`${version}/main.ts`)) return resolve(version);
+  const git = (...args: string[]) => runProgram("git", ["-C", ROOT, ...args]);
+  const commit = (await git("rev-parse", "--verify", `${version}^{commit}`)).trim();
+  const folder = `${CACHE}/walrus-${commit}`;
+  if (await exists(folder)) return folder;
+  await Deno.mkdir(`${folder}.new`, { recursive: true });
+  await git("archive", "-o", `${folder}.tar`, commit);
+  await runProgram("tar", ["-xf", `${folder}.tar`, "-C", `${folder}.new`]);
+  await Deno.remove(`${folder}.tar`);
+  await Deno.rename(`${folder}.new`, folder);
+  return folder;
+}
+
+/** Runs a program and returns its output. @throws the end of its error output if it fails. */
+export async function runProgram(
+  command: string,
+  args: string[],
+  env: Record<string, string> = {},
+): Promise<string> {
+  let output: Deno.CommandOutput;
+  try {
+    output = await new Deno.Command(command, { args, env }).output();
+  } catch (error) {
+    throw error instanceof Deno.errors.NotFound ? new Error(`there is no ${command}`) : error;
+  }
+  const { success, stdout, stderr } = output;
+  if (!success) throw new Error(new TextDecoder().decode(stderr).trim().slice(-300));
+  return new TextDecoder().decode(stdout);
+}

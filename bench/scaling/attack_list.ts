@@ -1,0 +1,270 @@
+/**
+ * What strangers and users with few rights can do to a node. The user `mallory` may use topics, groups and transactions
+ * whose names begin with `mallory`, and read the topic `shared`.
+ *
+ * @module
+ */
+
+import { crc32cByTables } from "../../storage/mod.ts";
+import { concatBytes } from "../../world/mod.ts";
+import { encodeBatch, keyedBatch } from "../../tests/helpers/messages/mod.ts";
+import { type Attacker, signed, sleep, zstdBatchOf } from "./attacker.ts";
+
+/** The members of new groups wait this long for others, and a little more, in milliseconds. */
+const JOINED_MS = 5000;
+/** Duration of the measurement without an attack, in milliseconds. */
+const QUIET_MS = 10_000;
+const LONG_BYTES = 15_000_000;
+const HOUR_MS = 3_600_000;
+const ENCODER = new TextEncoder();
+
+/**
+ * Prepares an attack, and returns the function that runs it. When all attacks run at once, all are prepared first.
+ * Otherwise one could use up the user's partitions, and the others would have no topic.
+ */
+export type Attack = (attacker: Attacker) => Run | Promise<Run>;
+type Run = () => Promise<unknown>;
+
+const letters = (count: number) => new Uint8Array(count).fill(0x61);
+const times = (count: number, send: (i: number) => Promise<unknown>) =>
+  Promise.all(Array.from({ length: count }, (_, i) => send(i)));
+const commit = (attacker: Attacker, group: string) =>
+  attacker.http("POST", `groups/${group}/offsets`, {
+    topic: "shared",
+    offsets: [{ partition: 0, offset: 0 }],
+  });
+
+/** All attacks, by their names in the report. */
+export const ATTACKS: Readonly<Record<string, Attack>> = {
+  "nobody attacks": () => () => sleep(QUIET_MS),
+  "strangers ask for the console's files, and read nothing": (attacker) => () => {
+    const request = `GET /main.js HTTP/1.1\r\nHost: 127.0.0.1:${attacker.port}\r\n\r\n`;
+    return attacker.sendUnread(300, { bytes: ENCODER.encode(request.repeat(16)), login: false });
+  },
+  "a batch with 2,000,000 headers, without a right": (attacker) => {
+    const headers = Array(2_000_000).fill({ name: "", value: null });
+    const message = { offset: 0, timestampMs: 0, key: null, value: null, headers };
+    const batch = encodeBatch([message], { leaderEpoch: -1, crc32c: crc32cByTables });
+    return () => attacker.http("POST", "topics/secret/batches?partition=0", batch);
+  },
+  "a message with 8,000,000 headers, read by HTTP": async (attacker) => {
+    const count = 8_000_000, topic = await attacker.createTopic();
+    const bytes = new Uint8Array(2 * count);
+    for (let i = 1; i < bytes.length; i += 2) bytes[i] = 1;
+    await attacker.produce(zstdBatchOf({ headers: { count, bytes } }));
+    return () => attacker.http("GET", `${topic}/messages?offset=0&count=1`);
+  },
+  "100 batches that unpack to 16 MB each, read as batches and as JSON": async (attacker) => {
+    const value = new Uint8Array(16_000_000), topic = await attacker.createTopic();
+    const bytes = concatBytes([Uint8Array.of(0), signed(value.length), value]);
+    await attacker.produce(zstdBatchOf({ headers: { count: 1, bytes } }), { count: 100 });
+    return async () => {
+      await attacker.http("GET", `${topic}/batches?offset=0`);
+      await attacker.http("GET", `${topic}/messages?count=100`);
+    };
+  },
+  "100 batches that unpack to 31 MB each, which is too much": async (attacker) => {
+    const batch = zstdBatchOf({ value: letters(31_000_000) });
+    await attacker.createTopic();
+    return () => attacker.produce(batch, { count: 100 });
+  },
+  "100 topics with 10,000 partitions": (attacker) => async () => {
+    const client = await attacker.connect();
+    for (let i = 0; i < 100; i++) {
+      await attacker.ask(client, `REGISTER ${attacker.name}-${i} partitions=10000`);
+    }
+  },
+  "99,000 topics by one Metadata request": (attacker) => async () => {
+    const kafka = await attacker.connectByKafka();
+    const topics = Array.from({ length: 99_000 }, (_, i) => ({ name: `${attacker.name}-${i}` }));
+    await kafka.ask("Metadata", 4, { topics, allowAutoTopicCreation: true });
+    attacker.note("answered");
+  },
+  "100,000 consumer groups": (attacker) => async () => {
+    // The first group makes the node coordinate groups.
+    await commit(attacker, attacker.name);
+    await times(100, async (client) => {
+      const kafka = await attacker.connectByKafka();
+      for (let i = 0; i < 1000; i++) {
+        const { errorCode } = await kafka.ask("ConsumerGroupHeartbeat", 0, {
+          groupId: `${attacker.name}-${client}-${i}`,
+          memberId: "a",
+          memberEpoch: 0,
+          rebalanceTimeoutMs: 60_000,
+          subscribedTopicNames: ["shared"],
+          topicPartitions: [],
+        });
+        attacker.note(`code ${errorCode}`);
+      }
+    });
+  },
+  "100,000 committed offsets in a topic of others": (attacker) => () =>
+    times(100, async (client) => {
+      for (let i = 0; i < 1000; i++) await commit(attacker, `${attacker.name}-${client}-${i}`);
+    }),
+  "200 groups whose members say 4 MB each": async (attacker) => {
+    const protocols = [{ name: "range", metadata: new Uint8Array(4_000_000) }];
+    const member = {
+      memberId: "",
+      protocolType: "consumer",
+      protocols,
+      sessionTimeoutMs: 1_800_000,
+      rebalanceTimeoutMs: 1_800_000,
+    };
+    // The first group makes the node coordinate groups.
+    await commit(attacker, attacker.name);
+    return async () => {
+      for (let i = 0; i < 200; i++) {
+        const kafka = await attacker.connectByKafka();
+        // The response comes when other members had time to join.
+        kafka.ask("JoinGroup", 3, { groupId: `${attacker.name}-${i}`, ...member }).then(
+          ({ errorCode }) => attacker.note(`code ${errorCode}`),
+          () => attacker.note("closed"),
+        );
+      }
+      await sleep(JOINED_MS);
+    };
+  },
+  "1,000 clients that read no answers": async (attacker) => {
+    const client = await attacker.connect(), value = "x".repeat(200_000);
+    await attacker.createTopic();
+    for (let i = 0; i < 100; i++) await attacker.ask(client, `PUT ${attacker.name} ${value}`);
+    const path = `topics/${attacker.name}/batches?offset=0`;
+    return () => attacker.httpUnread(1000, { method: "GET", path });
+  },
+  "10 filters that almost fit a message of 15 MB": async (attacker) => {
+    const topic = await attacker.createTopic();
+    await attacker.produce(zstdBatchOf({ value: letters(LONG_BYTES) }));
+    return () =>
+      times(
+        10,
+        () => attacker.http("GET", `${topic}/messages?offset=0&filter=ab${"a".repeat(998)}`),
+      );
+  },
+  "10 searches in keys of 15 MB and of 6 KB": async (attacker) => {
+    const topic = await attacker.createTopic({ isCompacted: true });
+    for (let i = 0; i < 8; i++) {
+      await attacker.produce(zstdBatchOf({ key: letters(LONG_BYTES + i), value: letters(1) }));
+    }
+    const rows = Array.from(
+      { length: 1000 },
+      (_, i) => ({ key: `${i}`.padStart(6000, "a"), value: "v" }),
+    );
+    await attacker.produce(keyedBatch(rows, { codec: "zstd" }));
+    return () => times(10, () => attacker.http("GET", `${topic}/keys?search=${"a".repeat(199)}b`));
+  },
+  "6 tables of 200,000 keys, asked in turn": async (attacker) => {
+    const topics: string[] = [];
+    const rows = Array.from({ length: 200_000 }, (_, i) => ({ key: `key-${i}`, value: "v" }));
+    const batches = Array.from(
+      { length: 4 },
+      (_, i) => keyedBatch(rows.slice(50_000 * i, 50_000 * (i + 1)), { codec: "zstd" }),
+    );
+    for (let i = 0; i < 6; i++) {
+      const name = `${attacker.name}-${i}`;
+      topics.push(await attacker.createTopic({ name, isCompacted: true }));
+      for (const batch of batches) await attacker.produce(batch, { name });
+    }
+    return async () => {
+      for (const topic of [...topics, ...topics]) await attacker.http("GET", `${topic}/keys/key-1`);
+    };
+  },
+  "300 waits for a key in 5,000 partitions": async (attacker) => {
+    const topic = await attacker.createTopic({ isCompacted: true, partitions: 5000 });
+    return () => times(300, (i) => attacker.http("GET", `${topic}/keys/k${i}?wait=5000`));
+  },
+  "60 unread values and 60 unread lists of keys, of 15 MB": async (attacker) => {
+    const topic = await attacker.createTopic({ isCompacted: true });
+    await attacker.produce(zstdBatchOf({ key: letters(1), value: letters(LONG_BYTES) }));
+    const paths = [`${topic}/keys/a`, `${topic}/keys`];
+    return () => times(2, (i) => attacker.httpUnread(60, { method: "GET", path: paths[i]! }));
+  },
+  "60 unread pages and 60 unread live streams, of 15 MB": async (attacker) => {
+    const topic = await attacker.createTopic();
+    await attacker.produce(zstdBatchOf({ value: letters(LONG_BYTES) }));
+    const paths = [`${topic}/messages?offset=0`, `${topic}/messages/live?offset=0`];
+    return () => times(2, (i) => attacker.httpUnread(60, { method: "GET", path: paths[i]! }));
+  },
+  "60 unread jobs of 15 MB": async (attacker) => {
+    const queue = `${await attacker.createTopic()}/queues/${attacker.name}`;
+    await attacker.produce(zstdBatchOf({ value: letters(LONG_BYTES) }), { count: 60 });
+    await attacker.http("PUT", queue, { settings: {} });
+    return () => attacker.httpUnread(60, { method: "POST", path: `${queue}/take` });
+  },
+  "32 jobs of 15 MB, rejected at once": async (attacker) => {
+    const queue = `${await attacker.createTopic()}/queues/${attacker.name}`,
+      receipts: string[] = [];
+    await attacker.produce(zstdBatchOf({ value: letters(LONG_BYTES) }), { count: 32 });
+    for (let i = 0; i < 32; i++) {
+      receipts.push(...await attacker.take(`${queue}/take?leaseMs=${HOUR_MS}`));
+    }
+    return async () => {
+      await attacker.http("POST", `${queue}/reject`, { receipts });
+      await sleep(QUIET_MS);
+    };
+  },
+  "jobs of 1 MB, rejected and sent back in turn": async (attacker) => {
+    const queue = `${await attacker.createTopic()}/queues/${attacker.name}`;
+    await attacker.produce(zstdBatchOf({ value: letters(1_000_000) }), { count: 10 });
+    await attacker.http("PUT", queue, { settings: {} });
+    return async () => {
+      for (let round = 0; round < 20; round++) {
+        for (let i = 0; i < 10; i++) await attacker.http("POST", `${queue}/jobs/0/${i}/reject`, {});
+        await attacker.http("POST", `${queue}/send-back`, {});
+      }
+    };
+  },
+  "300 extensions among 16,000 leases, and jobs that are delayed for a year": async (attacker) => {
+    const queues = `${await attacker.createTopic()}/queues/${attacker.name}`;
+    await attacker.produce(
+      keyedBatch(Array.from({ length: 2000 }, () => ({ key: null, value: "job" }))),
+    );
+    let receipts: string[] = [];
+    for (let i = 0; i < 16; i++) {
+      receipts = await attacker.take(`${queues}-${i >> 1}/take?count=1000&leaseMs=${HOUR_MS}`);
+      await attacker.http("POST", `${queues}-${i >> 1}/extend`, { receipts, leaseMs: HOUR_MS });
+    }
+    return async () => {
+      const one = { receipts: receipts.slice(0, 1), leaseMs: HOUR_MS };
+      for (let i = 0; i < 300; i++) await attacker.http("POST", `${queues}-7/extend`, one);
+      await attacker.http("POST", `${queues}-7/release`, { receipts, delayMs: 365 * 24 * HOUR_MS });
+    };
+  },
+  "50 queues on 10,000 partitions": async (attacker) => {
+    const queues = `${await attacker.createTopic({ partitions: 10_000 })}/queues/${attacker.name}`;
+    return async () => {
+      for (let i = 0; i < 50; i++) await attacker.http("PUT", `${queues}-${i}`, { settings: {} });
+      await attacker.http("GET", "queues");
+    };
+  },
+  "300 commits in a transaction with 460 long offsets": async (attacker) => {
+    const { name } = attacker, kafka = await attacker.connectByKafka();
+    await attacker.createTopic({ partitions: 460 });
+    await kafka.ask("FindCoordinator", 1, { key: name, keyType: 1 });
+    const init = () =>
+      kafka.ask("InitProducerId", 0, { transactionalId: name, transactionTimeoutMs: 600_000 });
+    let producer = await init();
+    for (let attempts = 0; producer.errorCode !== 0 && attempts < 50; attempts++) {
+      await sleep(200);
+      producer = await init();
+    }
+    const { producerEpoch, producerId } = producer;
+    const who = { transactionalId: name, groupId: name, producerId, producerEpoch };
+    await kafka.ask("AddOffsetsToTxn", 0, who);
+    const commit = async (count: number, committedMetadata: string) => {
+      const partitions = Array.from(
+        { length: count },
+        (_, partitionIndex) => ({ partitionIndex, committedOffset: 0, committedMetadata }),
+      );
+      const { topics } = await kafka.ask("TxnOffsetCommit", 0, {
+        ...who,
+        topics: [{ name, partitions }],
+      });
+      attacker.note(`code ${topics[0]!.partitions[0]!.errorCode}`);
+    };
+    await commit(460, "x".repeat(4096));
+    return async () => {
+      for (let i = 0; i < 300; i++) await commit(1, "");
+    };
+  },
+};

@@ -1,0 +1,90 @@
+/**
+ * Starts clusters of any size on this machine, to measure them.
+ *
+ * @module
+ */
+
+import { findFreePorts, LocalNode } from "../../tools/local/mod.ts";
+import { processorUsOf, residentBytesOf } from "../../tests/process_usage.ts";
+
+const READY_TIMEOUT_MS = 60_000;
+const STOP_TIMEOUT_MS = 20_000;
+
+/** A cluster in a folder that is removed when its nodes stop. */
+export class MeasuredCluster {
+  readonly nodes: readonly LocalNode[];
+  readonly #folder: string;
+
+  private constructor(nodes: LocalNode[], folder: string) {
+    this.nodes = nodes;
+    this.#folder = folder;
+  }
+
+  /** Starts the nodes one after the other. @throws {FailureError} if one isn't ready in time. */
+  static async start(options: {
+    directory: string;
+    nodes: number;
+    environment?: Record<string, string>;
+    /** See `LocalNodeOptions`. */
+    script?: string;
+    /** Words before each node's command, such as those that put it into a cgroup. */
+    prefix?: readonly string[];
+  }): Promise<MeasuredCluster> {
+    const folder = await Deno.makeTempDir({ dir: options.directory, prefix: "scaling_" });
+    const { prefix } = options;
+    const ports = findFreePorts(2 * options.nodes);
+    const nodes: LocalNode[] = [];
+    for (let i = 0; i < options.nodes; i++) {
+      const node = new LocalNode({
+        nodeId: i + 1,
+        dataDir: `${folder}/node-${i + 1}`,
+        raftPort: ports[2 * i]!,
+        clientPort: ports[2 * i + 1]!,
+        environment: options.environment ?? {},
+        ...(prefix !== undefined &&
+          { place: { host: "127.0.0.1", joinHost: "127.0.0.1", prefix } }),
+        ...(i > 0 ? { joinPort: ports[0]! } : {}),
+        ...(options.script !== undefined && { script: options.script }),
+      });
+      node.start();
+      nodes.push(node);
+      const isReady = (metrics: { current_leader?: unknown; membership_config?: unknown }) =>
+        typeof metrics.current_leader === "number";
+      await node.ready({ timeoutMs: READY_TIMEOUT_MS, isReady });
+    }
+    return new MeasuredCluster(nodes, folder);
+  }
+
+  /** `HOST:PORT` of each node, separated by commas. */
+  get addresses(): string {
+    return this.nodes.map((node) => node.clientAddress).join(",");
+  }
+
+  /** Resident memory of all nodes together, in bytes. */
+  residentBytes(): number {
+    return this.nodes.reduce((sum, { pid }) => sum + residentBytesOf(pid!), 0);
+  }
+
+  /** Resolves when all nodes together have taken less than half a core for a second. */
+  async quiet(): Promise<void> {
+    for (let second = 0; second < QUIET_SECONDS_MAX; second++) {
+      const beforeUs = this.#processorUs();
+      await new Promise((resolve) => setTimeout(resolve, 1000));
+      if (this.#processorUs() - beforeUs < QUIET_US) return;
+    }
+  }
+
+  #processorUs(): number {
+    return this.nodes.reduce((sum, { pid }) => sum + (pid === null ? 0 : processorUsOf(pid)), 0);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all(this.nodes.map((node) => node.stop({ timeoutMs: STOP_TIMEOUT_MS })));
+    await Deno.remove(this.#folder, { recursive: true });
+  }
+}
+
+/** Half of what one core can do in a second. */
+const QUIET_US = 500_000;
+/** If a node is still busy after this time, it is measured anyway. */
+const QUIET_SECONDS_MAX = 60;

@@ -1,0 +1,74 @@
+/**
+ * `deno task coverage [FOLDER…]`: runs the unit tests, and prints the line coverage of each part. With folders it runs
+ * only their tests, and reports only their code. The lcov and HTML reports are in `.cache/coverage/`.
+ *
+ * Simulations and tests of real processes don't count. Deno reports only files that a test has loaded, so the summary
+ * also counts the others.
+ *
+ * @module
+ */
+
+// deno-lint-ignore-file no-console
+
+import { globSync, rmSync } from "node:fs";
+import { relative } from "node:path";
+import { ROOT } from "./runner/step.ts";
+import { unitStep } from "./runner/suites.ts";
+
+const PARTS = ["world", "ffi", "storage", "raft", "client", "server", "console", "cli"];
+const OUTPUT = ".cache/coverage";
+
+/** The line counts of one file. */
+interface Lines {
+  readonly found: number;
+  readonly hit: number;
+}
+
+async function deno(...args: string[]): Promise<boolean> {
+  return (await new Deno.Command(Deno.execPath(), { args, cwd: ROOT }).spawn().status).success;
+}
+
+/** Returns the line counts by path from the repository's root. */
+function parseLcov(text: string): Map<string, Lines> {
+  return new Map(
+    text.split("end_of_record").slice(0, -1).map((record) => {
+      const field = (name: string) => new RegExp(`^${name}:(.*)$`, "m").exec(record)![1]!;
+      return [relative(ROOT, field("SF")), {
+        found: Number(field("LF")),
+        hit: Number(field("LH")),
+      }];
+    }),
+  );
+}
+
+function summaryOf(folder: string, covered: ReadonlyMap<string, Lines>): string {
+  const files = globSync(`${folder}/**/*.{ts,tsx}`, { cwd: ROOT })
+    .filter((path) => !path.endsWith("_test.ts"));
+  const loaded = files.flatMap((path) => covered.get(path) ?? []);
+  const sum = (name: keyof Lines) => loaded.reduce((total, lines) => total + lines[name], 0);
+  const percent = (100 * sum("hit") / Math.max(1, sum("found"))).toFixed(1);
+  return `${percent.padStart(5)} %  ${folder}: ${sum("hit")} of ${sum("found")} lines; ` +
+    `${files.length - loaded.length} of ${files.length} files not reported`;
+}
+
+async function main(args: readonly string[]): Promise<number> {
+  if (args.some((arg) => arg.startsWith("-"))) {
+    console.error("usage: deno task coverage [FOLDER…]");
+    return 2;
+  }
+  const folders = args.length > 0 ? args.map((arg) => relative(ROOT, arg)) : PARTS;
+  rmSync(`${ROOT}${OUTPUT}`, { recursive: true, force: true });
+  const collect = [`--coverage=${OUTPUT}`, "--coverage-raw-data-only", "--reporter=dot"];
+  const hasPassed = await deno(...unitStep().args, ...collect, ...args);
+  const root = new URL("..", import.meta.url).href.replaceAll(/[.+*?()|[\]{}^$]/g, "\\$&");
+  const include = `--include=^${root}(${folders.join("|")})/`;
+  const report = ["coverage", "--quiet", include, OUTPUT];
+  if (!await deno(...report, "--lcov", `--output=${OUTPUT}/lcov.info`)) return 1;
+  if (!await deno(...report, "--html")) return 1;
+  const covered = parseLcov(await Deno.readTextFile(`${ROOT}${OUTPUT}/lcov.info`));
+  for (const folder of folders) console.log(summaryOf(folder, covered));
+  console.log(`Reports: ${OUTPUT}/lcov.info and ${OUTPUT}/html/index.html`);
+  return hasPassed ? 0 : 1;
+}
+
+Deno.exit(await main(Deno.args));
