@@ -6,7 +6,7 @@
  */
 
 import type { Logger, Random } from "../../world/mod.ts";
-import { RefusedError, REQUEST_TIMEOUT_MS } from "../common/mod.ts";
+import { RefusedError } from "../common/mod.ts";
 import { backupFolderOf, type Metadata } from "../metadata/mod.ts";
 import type { StatusParts } from "../reports/mod.ts";
 
@@ -35,13 +35,12 @@ export async function moveBackup(
   if (node.bucket() === null) {
     throw new RefusedError("this node has no backup: start the nodes with --bucket first");
   }
-  const wait = { timeoutMs: REQUEST_TIMEOUT_MS };
-  await metadata.refresh(wait);
+  await metadata.refresh();
   const previousFolder = backupFolderOf(metadata.state, clusterId);
   // Random, because a copy of this cluster may move its backup, too.
   const newSuffix = `.${random.uuid().slice(-12)}`, folder = clusterId + newSuffix;
   const { suffix } = metadata.state.backup;
-  await metadata.propose({ kind: "moveBackup", suffix, newSuffix }, wait);
+  await metadata.propose({ kind: "moveBackup", suffix, newSuffix });
   logger.log("info", "the backup has moved to a new folder", { previousFolder, folder });
   return { previousFolder, folder };
 }

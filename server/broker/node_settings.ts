@@ -23,7 +23,6 @@ import {
   type NodeConfig,
   type NodeSettingValues,
   parseSettings,
-  REQUEST_TIMEOUT_MS,
   type Setting,
   type SettingChanges,
   type SettingTable,
@@ -163,11 +162,11 @@ export class NodeSettings {
     if (validateOnly) return;
     const settings = withSettings(before, changes);
     const command = { kind: "configureNodes" as const, node, before, settings };
-    await this.#metadata.propose(command, { timeoutMs: REQUEST_TIMEOUT_MS });
+    await this.#metadata.propose(command);
   }
 
   async #dynamicValues(node: number): Promise<SettingValues> {
-    await this.#metadata.refresh({ timeoutMs: REQUEST_TIMEOUT_MS });
+    await this.#metadata.refresh();
     const { nodes, nodeSettings } = this.#metadata.state;
     if (node === ALL_NODES || nodes.has(node)) return nodeSettings.get(node) ?? {};
     throw new InvalidSettingError(`there is no node ${node}: walrus cli nodes lists them`);
