@@ -108,7 +108,6 @@ async function benchUntil(messages: number, plan: BenchPlan): Promise<BenchResul
 
 Deno.test("runBench() spreads connections over topics, and counts the messages", async () => {
   await using standIn = await startFakeNode();
-  standIn.node.httpResponse = () => `HTTP/1.1 200 OK\r\n\r\n{"nodeCount":1}`;
   const result = await benchUntil(1, {
     kind: "put",
     batch: 1,

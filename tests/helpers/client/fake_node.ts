@@ -56,7 +56,10 @@ export class FakeNode {
   metrics: Record<string, unknown> = { id: 1, state: "Leader" };
   readonly topics = new Map<string, FakeTopic>();
   /** Answers HTTP. A request is `GET /v1/nodes`, without its query. */
-  httpResponse: (request: string) => string = () => "HTTP/1.1 404 Not Found\r\n\r\n{}";
+  httpResponse: (request: string) => string = (request) =>
+    request === "GET /v1/node"
+      ? `HTTP/1.1 200 OK\r\n\r\n{"id":1,"raftLeader":1,"nodeCount":1}`
+      : "HTTP/1.1 404 Not Found\r\n\r\n{}";
   /** All requests except `PING`, `GET /live` and empty ones, as `COMMAND topic argument`, without the payload of a `PUT`. */
   readonly requests: string[] = [];
   pings = 0;
