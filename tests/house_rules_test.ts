@@ -109,6 +109,7 @@ Deno.test("House rules find a hand-written backoff", () => {
     "this.#waitMs = Math.min(100, this.#waitMs * 2)",
     "waitMs *= 2",
     "return 50 * 2 ** attempt",
+    "return 50 * 2 ** (this.failures - 1)",
   ];
   for (const code of doubled) assert.deepEqual(rulesOf(code), ["one-backoff server/mod.ts"], code);
   assert.deepEqual(rulesOf("this.#waitMs = 2 * waitMs"), []);

@@ -5,11 +5,11 @@
  */
 
 import { useCallback, useEffect, useRef, useState } from "preact/hooks";
+import { Backoff } from "../../world/backoff.ts";
 import { asRequestError, request, type RequestError } from "./request.ts";
 
-/** After failures the time between requests grows from the one to the other, milliseconds. */
-const RETRY_MS_MIN = 1000;
-const RETRY_MS_MAX = 10_000;
+/** Between requests that fail. */
+const BACKOFF = new Backoff({ minMs: 1000, maxMs: 10_000 });
 
 /** A value that is kept up to date. */
 export interface Polled<T> {
@@ -96,9 +96,7 @@ class Polling {
       .finally(() => {
         this.#isReading = false;
         if (this.#stopped.signal.aborted) return;
-        const waitMs = this.#failures === 0
-          ? this.#everyMs
-          : Math.min(RETRY_MS_MIN * 2 ** (this.#failures - 1), RETRY_MS_MAX);
+        const waitMs = this.#failures === 0 ? this.#everyMs : BACKOFF.ceilingMs(this.#failures);
         this.#timer = Number(globalThis.setTimeout(() => this.readNow(), waitMs));
       });
   }

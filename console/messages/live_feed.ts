@@ -5,13 +5,14 @@
  */
 
 import { useEffect, useState } from "preact/hooks";
+import { Backoff } from "../../world/backoff.ts";
 import { apiPath, type Message } from "../api/mod.ts";
 import type { MessageWindow, View } from "./message_window.ts";
 
 /** Messages are added together, so that the list changes a few times per second and not for each. */
 const TOGETHER_MS = 200;
-/** Pause before the next attempt if the browser has given up. It doubles: a node that starts is ready soon. */
-const RETRY_MS = { min: 250, max: 5000 };
+/** Before the next attempt if the browser has given up. It starts short: a node that starts is ready soon. */
+const BACKOFF = new Backoff({ minMs: 250, maxMs: 5000 });
 
 /** Adds new messages to `window` while `isOn`. Returns whether the connection is broken. */
 export function useLive(window: MessageWindow, view: View, isOn: boolean): boolean {
@@ -35,7 +36,7 @@ class LiveFeed {
   #after: string;
   #timer = 0;
   #retry = 0;
-  #retryMs = RETRY_MS.min;
+  #failures = 0;
 
   constructor(window: MessageWindow, view: View, onBroken: (isBroken: boolean) => void) {
     this.#window = window;
@@ -58,13 +59,11 @@ class LiveFeed {
       // The browser connects again by itself, and tells the node the last event that it got. But not after an answer such as
       // 503, which a node that starts gives, or 502 of a proxy.
       if (source.readyState !== EventSource.CLOSED) return;
-      this.#retry = Number(
-        globalThis.setTimeout(() => this.#source = this.#connect(), this.#retryMs),
-      );
-      this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MS.max);
+      const delayMs = BACKOFF.ceilingMs(++this.#failures);
+      this.#retry = Number(globalThis.setTimeout(() => this.#source = this.#connect(), delayMs));
     };
     source.onopen = () => {
-      this.#retryMs = RETRY_MS.min;
+      this.#failures = 0;
       this.#onBroken(false);
     };
     source.onmessage = ({ data, lastEventId }) => {

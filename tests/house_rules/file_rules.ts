@@ -121,13 +121,10 @@ function boundedLogReads(context: Deno.lint.RuleContext): Deno.lint.LintVisitor 
 
 /** A delay that is computed from its own double, or from a power of a count of attempts. */
 const HAND_WRITTEN_BACKOFF =
-  /^((?:this\.#?)?\w+Ms) (?:\*= 2$|= .*(?:\b2 \* \1\b|\1 \* 2\b))|\* 2 \*\* \(?(?:attempt|failure|retr)/s;
+  /^((?:this\.#?)?\w+Ms) (?:\*= 2$|= .*(?:\b2 \* \1\b|\1 \* 2\b))|\* 2 \*\* \(?(?:this\.#?)?(?:attempt|failure|retr)/s;
 
 function oneBackoff(context: Deno.lint.RuleContext): Deno.lint.LintVisitor {
-  if (
-    isTestCode(context.filename) ||
-    /^(client|console|cli\/shell)\//.test(context.filename)
-  ) return {};
+  if (isTestCode(context.filename)) return {};
   const check = (node: Node) => {
     if (!HAND_WRITTEN_BACKOFF.test(context.sourceCode.getText(node))) return;
     context.report({ node, message: "A hand-written backoff: use Backoff (world/backoff.ts)." });
