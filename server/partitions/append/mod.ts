@@ -6,6 +6,8 @@
  * 3. `Accumulator.join` collects the partition's batches of one event loop turn in a `PendingAppend`.
  * 4. `PendingAppend.send` passes them to `BatchAppender` if this node leads the open segment. Otherwise `sendToLeader`
  *    (`forward.ts`) forwards them, and retries across failovers.
+ * 5. At the leader, `BatchAppender` assigns the offsets. `SegmentWriter.appendWhole` passes the records to the log and to the
+ *    replicas, and reports the commit to `PendingAppend.resolve` (both in `replication/leader/`).
  *
  * `PutProducer` encodes the values of `PUT` as record batches, which enter at step 3.
  *

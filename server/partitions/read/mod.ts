@@ -9,6 +9,8 @@
  * | `segment_reads.ts` | which source has the segment: the disk, a peer or the bucket |
  * | `partitions/cache/mod.ts` | whether the range is cached, and what to prefetch |
  *
+ * The leader reads its open segment from `leader_reads.ts` directly, and needs `segment_reads.ts` only if its disk fails or lags.
+ *
  * Then `aborted_records.ts` hides aborted transactions in the result. The other files are callers of a fetch: `GET`
  * (`consume.ts`, `cursor_source.ts`), lookups by time and by leader epoch, and reads past holes. Uses `routing/` and `cache/`.
  *

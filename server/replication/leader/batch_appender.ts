@@ -1,5 +1,5 @@
 /**
- * Appends the record batches to an open segment, and recognizes those that it has already. Begins and
+ * Appends record batches to an open segment, and recognizes those that it has already. Begins and
  * ends their transactions.
  *
  * ⛔ What is known of producers follows from the log alone. Each segment has a record with the table of producers before
@@ -155,7 +155,7 @@ export class BatchAppender {
   /**
    * The same without a promise, if the batches go to the log now. Otherwise it returns false, and has done nothing.
    *
-   * @param takenBack If they must come behind earlier ones: what `SegmentWriter.noteTakenBack` said when the log had those.
+   * @param takenBack If they must come behind earlier ones: `SegmentWriter.takenBack` when the log had those.
    */
   maybeAppendFor(caller: BatchesWaiter, records: RecordBatch, takenBack?: number): boolean {
     const { writer } = this.#parts;
