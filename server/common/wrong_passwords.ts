@@ -24,7 +24,7 @@ import {
 } from "../../world/mod.ts";
 import { counter, defineMetrics, type Metrics } from "../metrics/mod.ts";
 import { UnavailableError } from "./errors.ts";
-import { BoundedMap } from "./mod.ts";
+import { BoundedMap } from "./bounded_map.ts";
 
 /** So many wrong passwords cause no delay: somebody mistyped, or the password has changed. */
 const FREE = 3;
