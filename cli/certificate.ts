@@ -12,7 +12,7 @@ const DAY_MS = 86_400_000;
 /** The log warns when the certificate ends within this time, milliseconds. */
 const SOON_MS = 30 * DAY_MS;
 
-/** What a {@link CertificateWatch} needs. */
+/** The arguments of {@link watchCertificate}. */
 export interface CertificateWatchParts {
   clock: Clock;
   logger: Logger;
@@ -31,24 +31,13 @@ export function warnOfEnd({ clock, endMs, logger }: CertificateWatchParts): void
 /**
  * Does so once a day. A node runs for longer than many certificates last, and doesn't notice a new file without SIGHUP.
  */
-export class CertificateWatch {
-  readonly #parts: CertificateWatchParts;
-  #timer: Timer | null = null;
-
-  constructor(parts: CertificateWatchParts) {
-    this.#parts = parts;
-  }
-
-  start(): void {
-    this.#timer = this.#parts.clock.after(DAY_MS, () => {
-      warnOfEnd(this.#parts);
-      this.start();
-    });
-  }
-
-  stop(): void {
-    this.#timer?.cancel();
-  }
+export function watchCertificate(parts: CertificateWatchParts): Timer {
+  const check = () => {
+    warnOfEnd(parts);
+    timer = parts.clock.after(DAY_MS, check);
+  };
+  let timer = parts.clock.after(DAY_MS, check);
+  return { cancel: () => timer.cancel() };
 }
 
 const CERTIFICATES = /-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----/gs;

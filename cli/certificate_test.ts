@@ -6,7 +6,7 @@ import { inFolder, testThatNeeds } from "../tests/helpers/world/mod.ts";
 import { secureContextOf } from "../world/real/secured_connection.ts";
 import type { Logger } from "../world/mod.ts";
 import { SimClock } from "../tests/sim/world/mod.ts";
-import { CertificateWatch, identityIn } from "./certificate.ts";
+import { identityIn, watchCertificate } from "./certificate.ts";
 
 const DAY_MS = 86_400_000;
 
@@ -23,25 +23,24 @@ dUBdkCWEAiEAlCguRoJkV4btQxincx5zbZVDmPadHCCkmi8QZwrVT34=
 -----END CERTIFICATE-----
 `;
 
-Deno.test("CertificateWatch warns each day of the last thirty, until another certificate is in use", async () => {
+Deno.test("watchCertificate() warns each day of the last thirty, until another certificate is in use", async () => {
   const clock = new SimClock();
   const startMs = clock.wallMs();
   const days: number[] = [];
   const log = () => void days.push((clock.wallMs() - startMs) / DAY_MS);
   let endMs = startMs + 90 * DAY_MS;
-  const watch = new CertificateWatch({
+  const watch = watchCertificate({
     clock,
     endMs: () => endMs,
     logger: fake<Logger>({ log }),
   });
-  watch.start();
   await clock.runFor(63.5 * DAY_MS);
   assert.deepEqual(days, [61, 62, 63]);
   endMs += 90 * DAY_MS;
   await clock.runFor(80 * DAY_MS);
   assert.equal(days.length, 3);
   endMs = startMs;
-  watch.stop();
+  watch.cancel();
   await clock.runFor(10 * DAY_MS);
   assert.equal(days.length, 3);
 });

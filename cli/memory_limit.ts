@@ -7,6 +7,7 @@
 import { totalmem } from "node:os";
 import { MEMORY_BYTES_MIN } from "../server/common/mod.ts";
 import type { Logger } from "../world/mod.ts";
+import { readTextOrNull } from "../world/real/mod.ts";
 
 const MIB = 1024 * 1024;
 /** Part of a machine's memory that a node takes by default. The rest is for the page cache and other programs. */
@@ -86,12 +87,4 @@ export function chooseMemoryBytes(
 
 function mibText(bytes: number): string {
   return `${Math.floor(bytes / MIB)} MiB`;
-}
-
-function readTextOrNull(path: string): string | null {
-  try {
-    return Deno.readTextFileSync(path);
-  } catch {
-    return null;
-  }
 }

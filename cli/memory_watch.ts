@@ -9,6 +9,7 @@
  */
 
 import { type Logger, LogLimiter, type Scheduler, type Throttle } from "../world/mod.ts";
+import { readTextOrNull } from "../world/real/mod.ts";
 import { type GarbageCollector, trimMalloc, unmapLargeBuffers } from "./garbage_collector.ts";
 
 const MIB = 1024 * 1024;
@@ -204,10 +205,6 @@ export function watchMemory(
 
 /** The resident size of mapped files, mostly the runtime's code, in bytes. 0 where the system doesn't report it. */
 function readFileBytes(): number {
-  try {
-    const status = Deno.readTextFileSync("/proc/self/status");
-    return 1024 * Number(/^RssFile:\s*(\d+) kB$/m.exec(status)?.[1] ?? 0);
-  } catch {
-    return 0;
-  }
+  const status = readTextOrNull("/proc/self/status") ?? "";
+  return 1024 * Number(/^RssFile:\s*(\d+) kB$/m.exec(status)?.[1] ?? 0);
 }

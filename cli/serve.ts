@@ -27,7 +27,7 @@ import {
   unblockedStderrSink,
 } from "../world/real/mod.ts";
 import type { UnixListener } from "../world/real/unix_socket.ts";
-import { CertificateWatch, identityIn, warnOfEnd } from "./certificate.ts";
+import { identityIn, warnOfEnd, watchCertificate } from "./certificate.ts";
 import { startCleanerThread } from "./cleaner_thread.ts";
 import {
   describeError,
@@ -181,9 +181,8 @@ async function serveFrom(
   }
   let reloadJob: BackgroundJob | null = null;
   signals.onReload(() => reloadFiles(reloaded, { job: reloadJob, logger }));
-  const certificateWatch = new CertificateWatch({ clock, endMs: () => endMs ?? Infinity, logger });
+  const certificateWatch = watchCertificate({ clock, endMs: () => endMs ?? Infinity, logger });
   try {
-    certificateWatch.start();
     logger.log("info", `Walrus ${VERSION}`, { node: plan.config.nodeId, dataDir });
     const memoryBytes = chooseMemoryBytes(plan.memoryBytes, { ...readMemoryLimits(), logger });
     const collector = new GarbageCollector();
@@ -214,7 +213,7 @@ async function serveFrom(
     if (error instanceof StopRequest) return EXIT.ok;
     throw error;
   } finally {
-    certificateWatch.stop();
+    certificateWatch.cancel();
     objectStore?.close();
     // ⛔ While the directory is locked: afterwards the socket may be that of the next process.
     await ownerListener?.[Symbol.asyncDispose]();

@@ -5,7 +5,9 @@
  * @module
  */
 
+import { existsSync } from "node:fs";
 import { fileURLToPath } from "node:url";
+import { errorMessage } from "../world/mod.ts";
 
 /** The shim's path, or why there is no shim. */
 export type BuildResult =
@@ -60,14 +62,14 @@ export async function buildShim(
   }
   const directory = fileURLToPath(new URL("build", here));
   const path = `${directory}/walrus_shim_${Deno.build.arch}_${await hashOf(ingredients)}.so`;
-  if (!options.isAnew && await exists(path)) return { ok: true, path, built: false };
+  if (!options.isAnew && existsSync(path)) return { ok: true, path, built: false };
 
   let temporary: string;
   try {
     await Deno.mkdir(directory, { recursive: true });
     temporary = await Deno.makeTempFile({ dir: directory, suffix: ".tmp" });
   } catch (error) {
-    return { ok: false, reason: `the shim can't be built: ${message(error)}` };
+    return { ok: false, reason: `the shim can't be built: ${errorMessage(error)}` };
   }
   try {
     // Only the first file needs liburing. Without it this fails at once, and not after the others were compiled: tests open
@@ -85,7 +87,7 @@ export async function buildShim(
   } catch (error) {
     return error instanceof Deno.errors.NotFound
       ? { ok: false, reason: "there is no C compiler (cc) to build the shim with" }
-      : { ok: false, reason: `the shim can't be built: ${message(error)}` };
+      : { ok: false, reason: `the shim can't be built: ${errorMessage(error)}` };
   } finally {
     await Deno.remove(temporary).catch(() => {});
   }
@@ -100,12 +102,8 @@ function runCompiler(args: string[]): Promise<Deno.CommandOutput> {
  */
 async function finish(path: string): Promise<void> {
   await Deno.chmod(path, 0o755);
-  const file = await Deno.open(path);
-  try {
-    await file.sync();
-  } finally {
-    file.close();
-  }
+  using file = await Deno.open(path);
+  await file.sync();
 }
 
 /** Uses Web Crypto, since loading node:crypto would add 30 ms to every start. */
@@ -122,27 +120,4 @@ function explain(stderr: string): string {
   const line = stderr.split("\n").find((line) => /error|cannot/.test(line)) ??
     stderr.split("\n")[0];
   return `the shim does not compile: ${line?.trim()}`;
-}
-
-/** Whether there is a file or folder at this path. */
-export async function exists(path: string): Promise<boolean> {
-  try {
-    await Deno.stat(path);
-    return true;
-  } catch {
-    return false;
-  }
-}
-
-function message(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
-}
-
-if (import.meta.main) {
-  const result = await buildShim();
-  const text = result.ok
-    ? `${result.built ? "Built" : "Up to date:"} ${result.path}`
-    : result.reason;
-  await Deno.stdout.write(new TextEncoder().encode(`${text}\n`));
-  Deno.exit(result.ok ? 0 : 1);
 }

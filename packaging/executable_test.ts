@@ -2,9 +2,10 @@ import assert from "node:assert/strict";
 import { findFreePorts } from "../tools/local/mod.ts";
 import { readLines } from "../world/mod.ts";
 import { VERSION } from "../cli/version.ts";
-import { buildShim, exists } from "../ffi/build.ts";
+import { buildShim } from "../ffi/build.ts";
 import { buildExecutable } from "./mod.ts";
 import { inFolder, whyNotInstalled } from "../tests/helpers/world/mod.ts";
+import { existsSync } from "node:fs";
 
 const START_TIMEOUT_MS = 60_000;
 const STOP_TIMEOUT_MS = 30_000;
@@ -378,13 +379,13 @@ launcherTest("The launcher starts if it can't write to the home directory", asyn
   const folder = unpackedFolder(place.cache).split("/").at(-1);
   const parent = `/var/tmp/walrus-${Deno.uid()}`;
   const elsewhere = `${parent}/${folder}`;
-  const wasThere = await exists(elsewhere);
+  const wasThere = existsSync(elsewhere);
   try {
     for (const env of [{ HOME: READ_ONLY_HOME }, {}]) {
       await mustSayVersion(place.executable, { PATH: "", ...env });
     }
   } finally {
-    if (!wasThere && await exists(elsewhere)) await Deno.remove(elsewhere, { recursive: true });
+    if (!wasThere && existsSync(elsewhere)) await Deno.remove(elsewhere, { recursive: true });
     await Deno.remove(parent).catch(() => {}); // fails if other versions are there
   }
 });

@@ -131,14 +131,6 @@ export function leaveJoint(config: Configuration): Configuration {
   return { voters: config.voters, votersOutgoing: [], learners: config.learners };
 }
 
-/** `(1 2 3)`, `(1 2 4)&(1 2 3)`, `(1) learners (2)`: for logs and transcripts. */
-export function formatConfiguration(config: Configuration): string {
-  let text = `(${config.voters.join(" ")})`;
-  if (isJoint(config)) text += `&(${config.votersOutgoing.join(" ")})`;
-  if (config.learners.length > 0) text += ` learners (${config.learners.join(" ")})`;
-  return text;
-}
-
 const IDS: Field<readonly number[]> = mapped(list(u32), {
   from: (ids: readonly number[]) => [...ids],
   to(ids) {

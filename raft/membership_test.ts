@@ -1,3 +1,4 @@
+import { formatConfiguration } from "../tests/sim/raft/format.ts";
 import { MalformedError } from "../world/mod.ts";
 import assert from "node:assert/strict";
 import fc from "fast-check";
@@ -8,7 +9,6 @@ import {
   decodeConfiguration,
   encodeConfiguration,
   enterChange,
-  formatConfiguration,
   isJoint,
   leaveJoint,
   MAX_VOTERS,

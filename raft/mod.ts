@@ -32,30 +32,14 @@
  * @module
  */
 
-export { bootstrapState, type CoreOptions, EMPTY_STATE, type Proposal, RaftCore } from "./core.ts";
-export type { CoreState, RestoredState, Role } from "./core_state.ts";
+export { bootstrapState, RaftCore } from "./core.ts";
 export { beginWithSnapshot, RAFT_LOG_NAME } from "./durable_log.ts";
 export * from "./errors.ts";
-export {
-  type CoreLimits,
-  DEFAULT_LIMITS,
-  MAX_COMMAND_BYTES,
-  MAX_SNAPSHOT_BYTES,
-} from "./limits.ts";
-export {
-  type Configuration,
-  formatConfiguration,
-  isMember,
-  isVoter,
-  MAX_MEMBERS,
-  MAX_VOTERS,
-  type MembershipChange,
-} from "./membership.ts";
-export type { ChangeResult } from "./membership_change.ts";
+export { MAX_COMMAND_BYTES, MAX_SNAPSHOT_BYTES } from "./limits.ts";
+export { MAX_VOTERS } from "./membership.ts";
 export * from "./messages.ts";
 export * from "./entry.ts";
 export { decodeMessage, encodeMessage, isDurabilityClaim } from "./message_codec.ts";
-export { RaftNode, type RaftOptions, type StateMachine, type WaitOptions } from "./node.ts";
+export { RaftNode, type StateMachine } from "./node.ts";
 export { majorityOf, majorityValue } from "./quorum.ts";
-export type { PeerProgress, RaftStatus } from "./status.ts";
-export type { Applied } from "./waiting.ts";
+export type { RaftStatus } from "./status.ts";

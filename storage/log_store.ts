@@ -41,6 +41,7 @@ import {
   FIRST_USER_LOG_ID,
   FrameIndexes,
   type LogImage,
+  type LogPoint,
   mustBeLogName,
   mustDifferInName,
   newLogImage,
@@ -475,12 +476,7 @@ export class WalStore implements LogStore {
 
   async #cutTail(
     log: LogState,
-    cut: {
-      point: { position: number; offset: number; payload: number };
-      extentIndex: number;
-      usedBytes: number;
-      lastControl: number;
-    },
+    cut: { point: LogPoint; extentIndex: number; usedBytes: number; lastControl: number },
   ): Promise<void> {
     const { point, extentIndex, usedBytes, lastControl } = cut;
     log.changes++;
@@ -521,10 +517,7 @@ export class WalStore implements LogStore {
     await this.#commit.sync();
   }
 
-  async #trimHead(
-    log: LogState,
-    point: { position: number; offset: number; payload: number },
-  ): Promise<void> {
+  async #trimHead(log: LogState, point: LogPoint): Promise<void> {
     const { filling } = this.#commit;
     log.changes++;
     this.#cold.thaw(log);

@@ -12,7 +12,7 @@ const SHOWN_LENGTH_MAX = 60;
 /** Why UTF-8 can't hold the text and what to do about it, or `null` if the text is fine. */
 export function textProblem(text: string, what: string): string | null {
   if (text.isWellFormed()) return null;
-  const at = loneSurrogateAt(text);
+  const at = text.search(/\p{Surrogate}/u);
   const from = Math.max(0, at - SHOWN_LENGTH_MAX / 2);
   const to = Math.min(text.length, from + SHOWN_LENGTH_MAX);
   const shown = `${from > 0 ? "…" : ""}${JSON.stringify(text.slice(from, to))}${
@@ -42,13 +42,4 @@ const UINT8_ARRAY = "[object Uint8Array]";
 function kindOf(value: unknown): string {
   if (value === null || typeof value !== "object") return String(value);
   return `an object (${Object.prototype.toString.call(value).slice("[object ".length, -1)})`;
-}
-
-function loneSurrogateAt(text: string): number {
-  for (let at = 0; at < text.length; at++) {
-    const codePoint = text.codePointAt(at)!;
-    if (codePoint > 0xffff) at++;
-    else if (codePoint >= 0xd800 && codePoint <= 0xdfff) return at;
-  }
-  return -1;
 }

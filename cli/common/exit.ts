@@ -6,7 +6,7 @@
 
 import { CommanderError } from "commander";
 import { ClientError, OutcomeUnknownError } from "../../client/errors.ts";
-import { DiskError, NetworkError, printableText } from "../../world/mod.ts";
+import { DiskError, errorMessage, NetworkError, printableText } from "../../world/mod.ts";
 
 /** Exit codes, for scripts. The README lists them. */
 export const EXIT = {
@@ -68,8 +68,7 @@ const HINTS: readonly (readonly [words: string, hint: string])[] = [
 
 /** Returns why the system refused a file, in its own words. What the runtime adds to them is about its calls. */
 export function systemReason(error: unknown): string {
-  const message = error instanceof Error ? error.message : String(error);
-  return message.split(" (os error ")[0]!;
+  return errorMessage(error).split(" (os error ")[0]!;
 }
 
 /** Returns the exit code for an error that a command threw. */

@@ -16,12 +16,13 @@ import type {
   TopicDetails,
 } from "../../server/sessions/http/api.ts";
 import { printableJson } from "../../world/mod.ts";
-import { FailureError, integerBetween } from "../common/mod.ts";
+import { integerBetween } from "../common/mod.ts";
 import { problemLine, storageFailureOf } from "../../server/reports/problem.ts";
 import { checkCluster } from "./check.ts";
 import { nodesTable, topicsTable } from "./cluster_view.ts";
 import { listOf } from "./lists.ts";
 import {
+  mustConfirm,
   partitionOrTopic,
   printOk,
   printTable,
@@ -235,9 +236,7 @@ function deleteCommand(parts: ShellParts): Command {
         // A topic without a working leader has no known end, but it can be deleted.
         const count = messages === null ? "" : `${messages.toLocaleString("en")} `;
         const question = `Delete ${topic} and all its ${count}messages?`;
-        if (!yes && parts.confirm !== null && !await parts.confirm(question)) {
-          throw new FailureError("Nothing was deleted.");
-        }
+        await mustConfirm(parts, { question, refusal: "Nothing was deleted.", yes });
         // Not another topic, created meanwhile by the same name.
         await client.http(`DELETE /v1/topics/${topic}?id=${id}`);
         printOk(parts.output);
@@ -299,9 +298,7 @@ function newBackupFolderCommand(parts: ShellParts): Command {
     .action(({ yes }: { yes?: boolean }) =>
       parts.withClient(async (client) => {
         const question = "Is this the real cluster, and should its backup move to a new folder?";
-        if (!yes && parts.confirm !== null && !await parts.confirm(question)) {
-          throw new FailureError("Nothing was changed.");
-        }
+        await mustConfirm(parts, { question, refusal: "Nothing was changed.", yes });
         const moved = await client.http<BackupFolder>("POST /v1/backup/folders");
         printOk(
           parts.output,

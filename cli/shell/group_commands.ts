@@ -137,7 +137,8 @@ export function resetPoint(text: string): ResetPoint {
   );
 }
 
-function changesTable(
+/** The offsets of each partition before and after a reset or a seek. */
+export function changesTable(
   changes: GroupChanges["changes"],
   { isDryRun }: { isDryRun: boolean },
 ): string[] {

@@ -8,7 +8,14 @@ import { Command } from "commander";
 import type { WalrusClient } from "../../client/mod.ts";
 import { isTopicName, splitPartition, TOPIC_NAME_RULE } from "../../client/wire/mod.ts";
 import { printableJson } from "../../world/mod.ts";
-import { addExamples, inCapitalsToo, nearest, type Output, UsageError } from "../common/mod.ts";
+import {
+  addExamples,
+  FailureError,
+  inCapitalsToo,
+  nearest,
+  type Output,
+  UsageError,
+} from "../common/mod.ts";
 
 /** What can be interrupted: it ends soon after the signal aborts. */
 export type Interruptible<T> = (signal: AbortSignal) => Promise<T>;
@@ -109,4 +116,12 @@ export function partitionOrTopic(text: string): string {
 export function topicName(text: string): string {
   if (isTopicName(text)) return text;
   throw new UsageError(`Bad topic name ${JSON.stringify(text)}: ${TOPIC_NAME_RULE}.`);
+}
+
+/** Asks before a step that can't be undone, unless `yes` is set or there is no terminal. Throws `refusal` at a no. */
+export async function mustConfirm(
+  { confirm }: ShellParts,
+  { question, refusal, yes }: { question: string; refusal: string; yes: boolean | undefined },
+): Promise<void> {
+  if (!yes && confirm !== null && !await confirm(question)) throw new FailureError(refusal);
 }

@@ -15,10 +15,18 @@ import type {
   SentBack,
 } from "../../server/sessions/http/api.ts";
 import { printableText } from "../../world/mod.ts";
-import { configOption, FailureError, parseTime, TIME_FORMS, timeText } from "../common/mod.ts";
+import { configOption, parseTime, TIME_FORMS, timeText } from "../common/mod.ts";
 import { alignedTable, counted, grouped } from "./cluster_view.ts";
+import { changesTable } from "./group_commands.ts";
 import { listOf } from "./lists.ts";
-import { partitionOrTopic, printOk, printTable, shellCommand, type ShellParts } from "./parts.ts";
+import {
+  mustConfirm,
+  partitionOrTopic,
+  printOk,
+  printTable,
+  shellCommand,
+  type ShellParts,
+} from "./parts.ts";
 
 const COUNTS = ["waiting", "taken", "delayed", "retried", "dead letters", "lost"];
 const ONE_SENT: SentBack = { sent: 1, deleted: 0, left: 0 };
@@ -110,14 +118,6 @@ function setCommand(parts: ShellParts): Command {
     );
 }
 
-/** Asks on a terminal, unless `yes` is set. @throws {FailureError} */
-async function mustConfirm(
-  { confirm }: ShellParts,
-  { question, refusal, yes }: { question: string; refusal: string; yes: boolean | undefined },
-): Promise<void> {
-  if (!yes && confirm !== null && !await confirm(question)) throw new FailureError(refusal);
-}
-
 function purgeCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "purge",
@@ -172,11 +172,8 @@ function seekCommand(parts: ShellParts): Command {
           `POST ${pathOf(topic, queue)}/seek`,
           body,
         );
-        const counts = dryRun ? ["now", "would be"] : ["before", "after"];
-        const rows = changes.map((
-          { from, partition, to },
-        ) => [`${topic}/${partition}`, grouped(from), grouped(to)]);
-        const table = () => alignedTable(["partition", ...counts], rows, { right: counts });
+        const rows = changes.map((change) => ({ ...change, topic }));
+        const table = () => changesTable(rows, { isDryRun: dryRun });
         printTable(parts, { changes }, { json, table });
         if (!json && !dryRun) printOk(parts.output);
       })

@@ -8,8 +8,8 @@ import type { Command } from "commander";
 import { REPLICATION_FACTOR_MAX } from "../../server/common/config.ts";
 import type { Replication } from "../../server/sessions/http/api.ts";
 import { printableJson } from "../../world/mod.ts";
-import { FailureError, integerBetween } from "../common/mod.ts";
-import { printOk, shellCommand, type ShellParts, topicName } from "./parts.ts";
+import { integerBetween } from "../common/mod.ts";
+import { mustConfirm, printOk, shellCommand, type ShellParts, topicName } from "./parts.ts";
 
 /** Makes the command. */
 export function replicationCommand(parts: ShellParts): Command {
@@ -33,10 +33,8 @@ export function replicationCommand(parts: ShellParts): Command {
           const question =
             `Lower the replication factor of ${topic} from ${now.replicationFactor} ` +
             `to ${factor}, and delete the other replicas?`;
-          const mustAsk = factor < now.replicationFactor && !flags.yes;
-          if (mustAsk && parts.confirm !== null && !await parts.confirm(question)) {
-            throw new FailureError("Nothing was changed.");
-          }
+          const yes = flags.yes || factor >= now.replicationFactor;
+          await mustConfirm(parts, { question, refusal: "Nothing was changed.", yes });
           await client.http(`PUT ${path}`, { replicationFactor: factor });
           now = await client.http<Replication>(`GET ${path}`);
         }

@@ -9,7 +9,7 @@ import type { Transaction, TransactionList } from "../../server/sessions/http/ap
 import { printableText } from "../../world/mod.ts";
 import { FailureError } from "../common/mod.ts";
 import { alignedTable, counted, grouped } from "./cluster_view.ts";
-import { printOk, printTable, shellCommand, type ShellParts } from "./parts.ts";
+import { mustConfirm, printOk, printTable, shellCommand, type ShellParts } from "./parts.ts";
 
 /** Shown for an unknown value. */
 const NONE = "-";
@@ -68,9 +68,8 @@ function abortCommand(parts: ShellParts): Command {
             `${printableText(name)} has no open transaction. See ${parts.prefix}transactions`,
           );
         }
-        if (!yes && parts.confirm !== null && !await parts.confirm(questionOf(found))) {
-          throw new FailureError("Nothing was aborted.");
-        }
+        const question = questionOf(found);
+        await mustConfirm(parts, { question, refusal: "Nothing was aborted.", yes });
         await client.http(`DELETE /v1/transactions/${found.producerId}`);
         printOk(parts.output);
       })

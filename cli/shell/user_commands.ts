@@ -12,6 +12,7 @@ import { FailureError, integerBetween, nearest, systemReason, UsageError } from 
 import { alignedTable, counted } from "./cluster_view.ts";
 import { listOf } from "./lists.ts";
 import {
+  mustConfirm,
   printOk,
   printTable,
   shellCommand,
@@ -180,8 +181,8 @@ async function warnOfFirstUser(
           `and ${grant} read group '*'`
         : `only what ${ANONYMOUS} may: ${left.join("; ")}`),
   );
-  if (isSure || parts.confirm === null) return;
-  if (!await parts.confirm(`Add ${name} now?`)) throw new FailureError("Nothing was done.");
+  const question = `Add ${name} now?`;
+  await mustConfirm(parts, { question, refusal: "Nothing was done.", yes: isSure });
 }
 
 function removeCommand(parts: ShellParts): Command {

@@ -12,7 +12,6 @@ export * from "./dispatcher.ts";
 export * from "./service.ts";
 export {
   type Admission,
-  type Admit,
   HandshakeRefusedError,
   type Hello,
   NO_CLUSTER,
@@ -21,21 +20,8 @@ export {
   type Refusal,
   RefusalCode,
 } from "./handshake.ts";
-export {
-  type Claim,
-  ClaimKind,
-  type NodeKeys,
-  type ProvableClaim,
-  type RotatingSecret,
-} from "./proof.ts";
-export { Peers, type PeersOptions } from "./peers.ts";
+export { ClaimKind, type NodeKeys, type ProvableClaim, type RotatingSecret } from "./proof.ts";
+export { Peers } from "./peers.ts";
 export { ACCEPT_MS, type PortProbe } from "./port_probe.ts";
-export type { LongBody } from "./frame_queue.ts";
-export {
-  DEAD_AFTER_MS,
-  type DispatchResult,
-  IDLE_PING_MS,
-  type Reply,
-  type ReplyMemory,
-} from "./rpc_connection.ts";
-export { type Caller, type RpcHandler, RpcServer, type RpcServerOptions } from "./rpc_server.ts";
+export { DEAD_AFTER_MS, type Reply, type ReplyMemory } from "./rpc_connection.ts";
+export { type Caller, type RpcHandler, RpcServer } from "./rpc_server.ts";

@@ -8,6 +8,7 @@ import {
   type Address,
   Backoff,
   type Connection,
+  errorMessage,
   formatAddress,
   isLoopback,
   type Logger,
@@ -503,7 +504,7 @@ class PeerLink {
 
   #onFailed(error: unknown): void {
     this.#failures++;
-    this.#lastError = error instanceof Error ? error.message : String(error);
+    this.#lastError = errorMessage(error);
     this.#endAttempt();
     if (this.#isStopped) return;
     const refusal = error instanceof HandshakeRefusedError ? error.byOther : null;

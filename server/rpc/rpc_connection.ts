@@ -12,6 +12,7 @@ import {
   concatBytes,
   type Connection,
   copyShort,
+  errorMessage,
   MalformedError,
   ShortLivedMap,
   type Timer,
@@ -143,7 +144,7 @@ export class RpcConnection {
     }
     this.#queue = new FrameQueue(connection, {
       maxBytes: outgoingBytesMax(reader.maxBodyBytes),
-      onBroken: (error) => this.close(textOf(error)),
+      onBroken: (error) => this.close(errorMessage(error)),
       onWritten: () => {
         // Nothing can be heard from a side that we don't read from. That it takes its replies shows that it is there.
         if (!this.#isReadingPaused) return;
@@ -158,10 +159,6 @@ export class RpcConnection {
   start(): void {
     this.#armPing();
     this.#readAll();
-  }
-
-  get isClosed(): boolean {
-    return this.#isClosed;
   }
 
   /**
@@ -240,7 +237,7 @@ export class RpcConnection {
         }
       }
     } catch (error) {
-      this.close(textOf(error));
+      this.close(errorMessage(error));
     }
   }
 
@@ -398,7 +395,7 @@ export class RpcConnection {
   #replyFailure(error: unknown, call: { callId: number; method: number }): void {
     if (error instanceof RpcRefusal) return this.#replyError(call.callId, error);
     this.#options.onHandlerFailed?.(error, call.method);
-    this.#replyError(call.callId, new RpcRefusal(RpcCode.internal, textOf(error)));
+    this.#replyError(call.callId, new RpcRefusal(RpcCode.internal, errorMessage(error)));
   }
 
   #replyError(callId: number, refusal: RpcRefusal): void {
@@ -569,10 +566,6 @@ function decodeError(body: Uint8Array): Error {
     const reader = new ByteReader(body);
     return new RemoteError(reader.u32(), reader.string(), reader.bytes().slice());
   } catch (error) {
-    return new RemoteError(RpcCode.internal, `Unreadable refusal: ${textOf(error)}`, EMPTY);
+    return new RemoteError(RpcCode.internal, `Unreadable refusal: ${errorMessage(error)}`, EMPTY);
   }
-}
-
-function textOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

@@ -12,7 +12,6 @@ export * from "./buffer_budget.ts";
 export * from "./client_connection.ts";
 export * from "./client_listener.ts";
 export * from "./connection_guard.ts";
-export type { ProtocolSessions } from "./detected_session.ts";
 export * from "./long_messages.ts";
 export * from "./long_request.ts";
 export * from "./session.ts";

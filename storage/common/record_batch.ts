@@ -61,9 +61,6 @@ const BATCH_PREFIX_BYTES = MESSAGES_BYTES + TIMESTAMP_BYTES;
 /** The timestamp of a record that has none. */
 const NO_TIMESTAMP = -1;
 
-/** A control record has only a position. All others have offsets, too. */
-export type RecordKind = "entry" | "control" | "batch" | "blank";
-
 /** The kinds as they are in a length word. */
 enum Kind {
   Entry,

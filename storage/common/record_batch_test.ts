@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
+import type { RecordKind } from "../../tests/sim/storage/model_record.ts";
 import {
   BATCH_MESSAGES_MAX,
   countRecords,
   payloadBytesOf,
   RecordBatchBuilder,
-  type RecordKind,
   RecordReader,
   splitRecords,
 } from "./record_batch.ts";

@@ -5,7 +5,7 @@
  */
 
 import { errnoName } from "../../ffi/mod.ts";
-import { DiskError } from "../../world/mod.ts";
+import { DiskError, errorMessage } from "../../world/mod.ts";
 
 /** The meaning of system errors for a store. All others are `Other`. */
 const CODES: Record<string, DiskError["code"]> = {
@@ -60,7 +60,7 @@ export function diskErrorFrom(error: unknown, op: DiskError["op"], file: string)
 function systemErrorOf(error: unknown): string {
   const code = (error as { code?: unknown } | null)?.code;
   if (typeof code === "string") return code;
-  const message = error instanceof Error ? error.message : String(error);
+  const message = errorMessage(error);
   // Deno sets a code only for common errors.
   const errno = /\(os error (\d+)\)/.exec(message)?.[1];
   return errno === undefined ? message : errnoName(Number(errno));

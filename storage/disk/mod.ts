@@ -6,4 +6,4 @@
  */
 
 export { hasIndex } from "./directory.ts";
-export { makeDirectory, openDisk, type OpenDiskOptions, type RealDisk } from "./open_disk.ts";
+export { makeDirectory, openDisk, type RealDisk } from "./open_disk.ts";

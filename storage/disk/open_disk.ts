@@ -7,7 +7,7 @@
 import * as fs from "node:fs";
 import { dirname, resolve } from "node:path";
 import { openShim, type Ring, type Shim } from "../../ffi/mod.ts";
-import { type Disk, DiskError } from "../../world/mod.ts";
+import { type Disk, DiskError, errorMessage } from "../../world/mod.ts";
 import type { Crc32c } from "../common/mod.ts";
 import { syncDirectory } from "./calls.ts";
 import { removeLeftovers } from "./directory.ts";
@@ -131,6 +131,5 @@ function openRings(
 
 /** The first clause of Deno's message. It says what is wrong; the rest is about the call. */
 function detail(error: unknown): string {
-  const text = error instanceof Error ? error.message : String(error);
-  return text.split(/ ?\(os error|: (?:open|mkdir) '/)[0]!;
+  return errorMessage(error).split(/ ?\(os error|: (?:open|mkdir) '/)[0]!;
 }

@@ -290,8 +290,7 @@ export class UringDisk extends DirectoryDisk implements Disk {
 
   /** Tries to read from the page cache. For small reads that is cheaper than waking another thread. */
   #maybeReadCached(reads: readonly DiskRead[]): boolean {
-    let lengthBytes = 0;
-    for (const read of reads) lengthBytes += read.length;
+    const lengthBytes = lengthOf(reads);
     const isAlone = this.#idleReaders.length === this.#readers;
     const limitBytes = isAlone ? LONE_READ_BYTES_MAX : CACHED_READ_BYTES_MAX;
     if (reads.length > CACHED_READS_MAX || lengthBytes > limitBytes) return false;
@@ -440,8 +439,8 @@ export class ShortCommits {
   }
 }
 
-function lengthOf(writes: readonly DiskWrite[]): number {
+function lengthOf(transfers: readonly (DiskRead | DiskWrite)[]): number {
   let bytes = 0;
-  for (const { length } of writes) bytes += length;
+  for (const { length } of transfers) bytes += length;
   return bytes;
 }

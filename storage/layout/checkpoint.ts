@@ -38,6 +38,7 @@ import {
   ByteWriter,
   type Field,
   getU32,
+  joinHalves,
   list,
   MalformedError,
   mapped,
@@ -142,8 +143,7 @@ export function decodeLogWithoutExtents(
 }
 
 function u64At(source: Uint8Array, at: number): number {
-  const high = getU32(source, at + 4);
-  return high === 0 ? getU32(source, at) : high * 2 ** 32 + getU32(source, at);
+  return joinHalves(getU32(source, at), getU32(source, at + 4));
 }
 
 /** Writes what {@link LOG} reads. With thousands of logs, the table would take a tenth of a busy node's time. */

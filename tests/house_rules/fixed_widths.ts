@@ -30,6 +30,7 @@ const REVIEWED: Readonly<Record<string, string>> = {
   "ffi/held_signals.ts": "a constant",
   "ffi/native_network.ts": "a port",
   "ffi/reactor.ts": "descriptors and slots; callers check lengths",
+  "ffi/shim.ts": "an errno or a descriptor",
   "ffi/shim_symbols.ts": "descriptors; ranges are checked, and file offsets are doubles",
   "server/compaction/key_map.ts": "checked",
   "server/sessions/text/put_parser.ts": "checked",

@@ -8,6 +8,7 @@ import type { Timer } from "../event_loop.ts";
 import { Scheduler } from "../scheduler.ts";
 import { setImmediate } from "node:timers";
 import type { Clock } from "../clock.ts";
+import { readTextOrNull } from "./system_files.ts";
 
 /** The runtime ends a longer timer at once, milliseconds. */
 const DELAY_MS_MAX = 2 ** 31 - 1;
@@ -41,9 +42,5 @@ export class RealClock implements Clock {
 
 /** Linux has an id for each boot of the machine. Elsewhere (`""`) each unclean stop counts as a power failure. */
 export function bootId(): string {
-  try {
-    return Deno.readTextFileSync("/proc/sys/kernel/random/boot_id").trim();
-  } catch {
-    return "";
-  }
+  return readTextOrNull("/proc/sys/kernel/random/boot_id")?.trim() ?? "";
 }

@@ -16,4 +16,5 @@ export { TrustedProxies } from "./proxies.ts";
 export * from "./random.ts";
 export * from "./server_clock.ts";
 export { KEEP_ALIVE_MS } from "./socket_connection.ts";
+export { readTextOrNull } from "./system_files.ts";
 export { TcpNetwork } from "./tcp_network.ts";

@@ -13,6 +13,7 @@ import {
   NetworkError,
   networkErrorOf,
 } from "../network.ts";
+import { errorMessage } from "../printable.ts";
 
 /** {@link Network} over the runtime's TCP, without Nagle's algorithm. */
 export class TcpNetwork implements Network {
@@ -156,7 +157,7 @@ export function networkErrorFrom(error: unknown, action: string): NetworkError {
   if (error instanceof errors.TimedOut) {
     return new NetworkError("Timeout", `${action}: no answer.`, options);
   }
-  const reason = error instanceof Error ? error.message : String(error);
+  const reason = errorMessage(error);
   if (reason.includes("lookup address information")) {
     return new NetworkError("AddressNotAvailable", `${action}: the host name is unknown.`, options);
   }

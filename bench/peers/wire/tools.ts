@@ -7,7 +7,7 @@
 import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { Tools } from "./servers.ts";
-import { exists } from "../../../ffi/build.ts";
+import { existsSync } from "node:fs";
 
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 const CACHE = `${ROOT}.cache/peers`;
@@ -63,7 +63,7 @@ async function findOnPath(program: string): Promise<string> {
 
 async function findNats(): Promise<string> {
   const path = `${CACHE}/nats-server`;
-  if (await exists(path)) return path;
+  if (existsSync(path)) return path;
   const module = `github.com/nats-io/nats-server/v2@${NATS_VERSION}`;
   await runProgram("go", ["install", module], { GOBIN: CACHE });
   return path;
@@ -76,7 +76,7 @@ async function findNats(): Promise<string> {
  */
 async function findKafka(): Promise<string> {
   const folder = `${CACHE}/kafka-${KAFKA_VERSION}`;
-  if (await exists(`${folder}/downloaded`)) return folder;
+  if (existsSync(`${folder}/downloaded`)) return folder;
   await Deno.mkdir(folder, { recursive: true });
   const dependencies = [
     ["org.apache.kafka", "kafka_2.13", KAFKA_VERSION],
@@ -98,11 +98,11 @@ async function findKafka(): Promise<string> {
 
 /** The folder of another version of the source. `version` is a folder, or a commit of this repository. */
 export async function findSource(version: string): Promise<string> {
-  if (await exists(`${version}/main.ts`)) return resolve(version);
+  if (existsSync(`${version}/main.ts`)) return resolve(version);
   const git = (...args: string[]) => runProgram("git", ["-C", ROOT, ...args]);
   const commit = (await git("rev-parse", "--verify", `${version}^{commit}`)).trim();
   const folder = `${CACHE}/walrus-${commit}`;
-  if (await exists(folder)) return folder;
+  if (existsSync(folder)) return folder;
   await Deno.mkdir(`${folder}.new`, { recursive: true });
   await git("archive", "-o", `${folder}.tar`, commit);
   await runProgram("tar", ["-xf", `${folder}.tar`, "-C", `${folder}.new`]);

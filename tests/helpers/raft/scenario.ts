@@ -37,14 +37,13 @@ import type { CoreLimits } from "../../../raft/limits.ts";
 import {
   configurationOf,
   encodeConfiguration,
-  formatConfiguration,
   type MembershipChange,
 } from "../../../raft/membership.ts";
 import { decodeMessage, encodeMessage } from "../../../raft/message_codec.ts";
 import type { Completion, Message, Ready } from "../../../raft/messages.ts";
 import { Checker, type Observed } from "../../sim/raft/checker.ts";
 import { ModelDisk } from "../../sim/raft/durable_model.ts";
-import { formatEntry, formatMessage } from "../../sim/raft/format.ts";
+import { formatConfiguration, formatEntry, formatMessage } from "../../sim/raft/format.ts";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();

@@ -5,7 +5,7 @@
  */
 
 import type { Entry } from "../../../raft/entry.ts";
-import { decodeConfiguration, formatConfiguration } from "../../../raft/membership.ts";
+import { type Configuration, decodeConfiguration, isJoint } from "../../../raft/membership.ts";
 import type { Message } from "../../../raft/messages.ts";
 
 const decoder = new TextDecoder();
@@ -55,4 +55,12 @@ function formatBody(message: Message): string {
     case "ReadReply":
       return `ReadReply ${message.requestId} index ${message.index}`;
   }
+}
+
+/** `(1 2 3)`, `(1 2 4)&(1 2 3)`, `(1) learners (2)`: for logs and transcripts. */
+export function formatConfiguration(config: Configuration): string {
+  let text = `(${config.voters.join(" ")})`;
+  if (isJoint(config)) text += `&(${config.votersOutgoing.join(" ")})`;
+  if (config.learners.length > 0) text += ` learners (${config.learners.join(" ")})`;
+  return text;
 }

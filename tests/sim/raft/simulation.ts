@@ -10,15 +10,10 @@
 import { popEvent, pushEvent, SeededRandom, type TimedEvent } from "../world/mod.ts";
 import { bootstrapState, EMPTY_STATE, type RaftCore } from "../../../raft/core.ts";
 import type { CoreLimits } from "../../../raft/limits.ts";
-import {
-  formatConfiguration,
-  isMember,
-  members,
-  type MembershipChange,
-} from "../../../raft/membership.ts";
+import { isMember, members, type MembershipChange } from "../../../raft/membership.ts";
 import type { Message } from "../../../raft/messages.ts";
 import { Checker, InvariantError } from "./checker.ts";
-import { formatMessage } from "./format.ts";
+import { formatConfiguration, formatMessage } from "./format.ts";
 import {
   drawLimits,
   drawProfile,

@@ -5,7 +5,7 @@
  */
 
 import { Buffer } from "node:buffer";
-import type { RecordBatchBuilder, RecordKind, RecordReader } from "../../../storage/mod.ts";
+import type { RecordBatchBuilder, RecordReader } from "../../../storage/mod.ts";
 
 /** One record of any kind. */
 export interface ModelRecord {
@@ -16,6 +16,9 @@ export interface ModelRecord {
   /** -1 if it has none. */
   timestampMs: number;
 }
+
+/** A control record has only a position. All others have offsets, too. */
+export type RecordKind = "entry" | "control" | "batch" | "blank";
 
 /** Adds the record to a batch. */
 export function addRecord(builder: RecordBatchBuilder, record: ModelRecord): void {

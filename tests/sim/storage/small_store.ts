@@ -13,10 +13,9 @@ import {
   type LogStore,
   openLogStore,
   RecordBatchBuilder,
-  type RecordKind,
   type StorageLimits,
 } from "../../../storage/mod.ts";
-import { addRecord, type ModelRecord, pushPositions } from "./model_record.ts";
+import { addRecord, type ModelRecord, pushPositions, type RecordKind } from "./model_record.ts";
 import { TINY_LIMITS } from "../../helpers/storage/tiny_limits.ts";
 
 /** How the store was stopped. */
