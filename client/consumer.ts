@@ -75,6 +75,7 @@ export class Consumer {
     const query = queryOf({ partition, offset, maxBytes, waitMs, topicId });
     return await this.#transport.send(`GET /v1/topics/${topic}/batches?${query}`, {
       signal: signal === undefined ? this.closed : AbortSignal.any([signal, this.closed]),
+      isBulk: !waitMs,
       decode: ({ body, head }: HttpResponse) => {
         const header = (name: string) => RegExp(`^walrus-${name}: *(\\S+)`, "im").exec(head)![1]!;
         return {

@@ -10,6 +10,7 @@ import { concatBytes } from "../world/bytes.ts";
 import type { Clock } from "../world/clock.ts";
 import type { Timer } from "../world/event_loop.ts";
 import { formatAddress, type Network } from "../world/network.ts";
+import { Semaphore } from "../world/semaphore.ts";
 import { QUIET_MS } from "./dispatcher.ts";
 import {
   InvalidRequestError,
@@ -24,6 +25,8 @@ import { errorFrom } from "./response_values.ts";
 
 /** Idle connections that are kept to one node. Further ones are closed. */
 const IDLE_CONNECTIONS_MAX = 64;
+/** Maximum number of bulk requests in flight. Each needs a connection, and a topic may have 10,000 partitions. */
+const BULK_REQUESTS_MAX = 128;
 /** The request had no effect, and another node may serve it: 408 closes an idle connection. */
 const STATUSES_TO_FAIL_OVER: readonly number[] = [408, 429, 503];
 /** A proxy got no response from the node. */
@@ -45,6 +48,8 @@ export interface SendOptions<T> extends HttpOptions {
   body?: unknown;
   /** Whether the request may be repeated at the next node if its response is lost. Default: only a `GET`. */
   isRepeatable?: boolean;
+  /** The caller may send one for each partition, so it waits for its turn. Not for long polls. */
+  isBulk?: boolean;
   /** Converts a successful response. If it throws, the response counts as lost. Default: it parses JSON. */
   decode?: (response: HttpResponse) => T;
   /** Replaces the client's time limit, milliseconds. */
@@ -80,6 +85,7 @@ export class HttpTransport {
   readonly #idle: Map<KnownNode, HttpConnection[]> = new Map();
   /** Requests in flight that change something. */
   readonly #changes: Set<Promise<unknown>> = new Set();
+  readonly #bulk = new Semaphore(BULK_REQUESTS_MAX);
   #sweep: Timer | null = null;
   #isClosed = false;
 
@@ -98,7 +104,9 @@ export class HttpTransport {
    * @throws {RequestTimeoutError} if no node responds.
    */
   send<T>(request: HttpRequest, options: SendOptions<T> = {}): Promise<T> {
-    const response = this.#send(request, options);
+    const response = options.isBulk
+      ? this.#sendInTurn(request, options)
+      : this.#send(request, options);
     if (isRead(request)) return response;
     this.#changes.add(response);
     return response.finally(() => this.#changes.delete(response));
@@ -110,6 +118,17 @@ export class HttpTransport {
     this.#sweep?.cancel();
     this.#closeUnusable();
     await Promise.allSettled(this.#changes);
+  }
+
+  #sendInTurn<T>(request: HttpRequest, options: SendOptions<T>): Promise<T> {
+    const { clock, timeoutMs } = this.#options, startMs = clock.nowMs();
+    return this.#bulk.take(() => {
+      // If no node responds, each turn would take the whole time limit again.
+      if (clock.nowMs() - startMs < timeoutMs) return this.#send(request, options);
+      throw new RequestTimeoutError(
+        `${request}: not sent, because earlier requests took ${timeoutMs} ms.`,
+      );
+    });
   }
 
   async #send<T>(request: HttpRequest, options: SendOptions<T>): Promise<T> {

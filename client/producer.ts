@@ -198,7 +198,8 @@ class PartitionProducer {
   async #send(calls: readonly Call[]): Promise<void> {
     const records = calls.flatMap(({ records }) => records), next = this.#next;
     const body = encodeBatch(records, next);
-    const send = () => this.#parts.transport.send<MessagePlace>(`POST ${this.#path}`, { body });
+    const send = () =>
+      this.#parts.transport.send<MessagePlace>(`POST ${this.#path}`, { body, isBulk: true });
     try {
       let { offset } = await retry(send, this.#parts);
       next.sequence = (next.sequence + records.length) % SEQUENCES;

@@ -19,6 +19,9 @@ const CODEC_BITS = 7;
 const APPEND_TIME_BIT = 8;
 /** Upper bound of a record's bytes without its fields: length, attributes, timestamp, offset and header count. */
 const RECORD_HEAD_BYTES_MAX = 26;
+/** Limits for the headers of a message and of a batch, as in the nodes. ⛔ A few kilobytes can decompress to millions. */
+const HEADERS_MAX = 10_000;
+const BATCH_HEADERS_MAX = 1_000_000;
 const NO_HEADERS: readonly MessageHeader[] = [];
 const DECODER = new TextDecoder("utf-8", { ignoreBOM: true });
 
@@ -102,6 +105,7 @@ class BatchDecoder {
   readonly #bytes: Uint8Array;
   readonly #count: number;
   #index = 0;
+  #headerCount = 0;
   #at = HEADER_BYTES;
 
   constructor(bytes: Uint8Array) {
@@ -130,6 +134,9 @@ class BatchDecoder {
   #headers(): readonly MessageHeader[] {
     const count = this.#signed();
     if (count === 0) return NO_HEADERS;
+    if (count < 0 || count > HEADERS_MAX || (this.#headerCount += count) > BATCH_HEADERS_MAX) {
+      throw new RangeError(`a record has ${count} headers`);
+    }
     const headers = [];
     while (headers.length < count) {
       headers.push({ name: DECODER.decode(this.#field() ?? undefined), value: this.#field() });

@@ -28,7 +28,7 @@ export type TailStart = "beginning" | "end" | number | readonly number[];
 
 /** Options of `WalrusClient.tail`. */
 export interface TailOptions {
-  /** Default: `"beginning"`. A group's committed offset takes precedence. */
+  /** Default: `"beginning"`. It is ignored if the group has a committed offset in the topic. */
   from?: TailStart;
   /** The group whose offsets the tail reads and commits. It must have no members. Default: none. */
   group?: string | undefined;
@@ -134,9 +134,14 @@ class Tail {
     const positions = await this.#retry(async () => {
       const all = await this.#parts.consumer.offsets(name, group);
       this.#topicId = topicId ?? all[0]!.topicId;
+      // ⛔ `from` is for a new group. Otherwise it would skip messages of a partition that was added between two runs.
+      const start = all.some((each) => each.committedOffset !== null) ? "beginning" : from;
       return all.map((known) => {
-        const { committedOffset, partition } = known;
-        const offset = committedOffset ?? startOf(from, known);
+        const { partition } = known, offset = known.committedOffset ?? startOf(start, known);
+        // ⛔ A wrong start counts as committed. A commit of it would take precedence over the corrected `from`.
+        const isInRange = offset >= known.startOffset &&
+          offset <= (known.endOffset ?? known.startOffset);
+        const committedOffset = isInRange ? known.committedOffset : offset;
         const endOffset = follow ? Infinity : known.endOffset ?? Infinity;
         return { partition, endOffset, fetchOffset: offset, offset, committedOffset };
       });

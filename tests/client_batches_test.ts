@@ -40,3 +40,11 @@ Deno.test("decodeBatches() reports the rest of a corrupt batch, and accepts any 
     assert.equal(messages.length + (unreadable[0]?.count ?? 0), 3);
   }));
 });
+
+Deno.test("decodeBatches() reports a message with more headers than a node would read", () => {
+  const headers = Array(10_001).fill({ name: "", value: null });
+  const producer = { producerId: 1n, epoch: 0, sequence: 0 };
+  const batch = encodeBatch([recordOf({ value: null, headers }, 0)], producer);
+  assert.throws(() => [...readMessages(batch)], /headers/);
+  assert.deepEqual(decodeBatches(batch, START).unreadable, [{ ...START, count: 1 }]);
+});

@@ -208,6 +208,17 @@ groups:
             consumers are down, too slow, or stuck at one message.
           runbook: "OPERATIONS.md: A consumer lags"
 
+      - alert: WalrusConsumerMissedMessages
+        expr: >-
+          sum by (job, group, topic)
+          (increase(walrus_consumer_group_missed_records_total{group!~"console-consumer-.*"}[1h])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Messages of {{ $labels.topic }} were deleted before {{ $labels.group }} had read them"
+          description: >-
+            Increase the topic's retention, or make the consumers faster. If nobody uses the group any more, delete it.
+          runbook: "OPERATIONS.md: Old messages"
+
       - alert: WalrusLongRunningTransaction
         # Raise it if your transactions take longer, as those of Flink do between two checkpoints.
         expr: max by (job, topic) (walrus_transaction_oldest_open_age_seconds) > 300

@@ -8,7 +8,7 @@
 
 import { type Clock, sleep } from "../../world/mod.ts";
 import type { GroupReport } from "../common/mod.ts";
-import { defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
+import { counter, defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
 
 /** Groups are looked at no more often, milliseconds. It takes a call to every node. */
 const AGE_MS_MAX = 5000;
@@ -23,7 +23,7 @@ export interface GroupLagList {
   groups: number;
   members: number;
   /** Messages that a group has not consumed in a topic. With many groups only those that lag most. */
-  lags: { group: string; topic: string; lag: number; members: number }[];
+  lags: { group: string; topic: string; lag: number; missed: number; members: number }[];
 }
 
 /** What the numbers come from. */
@@ -31,6 +31,8 @@ export interface GroupLagsParts {
   readonly clock: Clock;
   readonly isCoordinator: () => boolean;
   readonly reports: () => Promise<readonly GroupReport[]>;
+  /** Trimmed records that the group's commits have passed. */
+  readonly skipped: (group: string, topic: string) => number;
 }
 
 /** Caches the lag of all groups for the metrics. */
@@ -49,6 +51,10 @@ export class GroupLags {
       walrus_consumer_group_lag_records: gauge(
         "High watermark minus committed offset, summed over a topic's partitions. Only the 1,000 largest.",
         ({ lag }) => lag,
+      ),
+      walrus_consumer_group_missed_records_total: counter(
+        "Records that were deleted before a group had committed them. Only for groups whose lag is reported.",
+        ({ missed }) => missed,
       ),
     }),
     defineRowMetrics({
@@ -82,9 +88,9 @@ export class GroupLags {
   }
 
   async #look(): Promise<void> {
-    const { clock, reports } = this.#parts;
+    const { clock, reports, skipped } = this.#parts;
     try {
-      const lags = lagsOf(await reports());
+      const lags = lagsOf(await reports(), skipped);
       this.#known = { lags, atMs: clock.nowMs() };
     } catch {
       // No majority answers. What was known gets older.
@@ -93,13 +99,22 @@ export class GroupLags {
 }
 
 /** Sums up the lag of each group in each topic. */
-export function lagsOf(reports: readonly GroupReport[]): GroupLagList {
+export function lagsOf(
+  reports: readonly GroupReport[],
+  skipped: GroupLagsParts["skipped"],
+): GroupLagList {
   const rows: GroupLagList["lags"] = reports.flatMap(({ group, members, positions }) => {
-    const byTopic = new Map<string, number>();
-    for (const { lag, topic } of positions) {
-      if (lag !== null) byTopic.set(topic, (byTopic.get(topic) ?? 0) + lag);
+    const byTopic = new Map<string, GroupLagList["lags"][number]>();
+    for (const { committed, end, lag, topic } of positions) {
+      if (lag === null) continue;
+      const row = byTopic.get(topic) ??
+        { group, topic, lag: 0, missed: skipped(group, topic), members: members.length };
+      byTopic.set(topic, row);
+      row.lag += lag;
+      // The lag doesn't count trimmed records.
+      row.missed += Math.max(0, end! - committed! - lag);
     }
-    return [...byTopic].map(([topic, lag]) => ({ group, topic, lag, members: members.length }));
+    return [...byTopic.values()];
   });
   return {
     groups: reports.length,

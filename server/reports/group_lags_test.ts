@@ -17,10 +17,10 @@ Deno.test("lagsOf() adds up partitions, and reports the groups that lag most", (
     ...groups,
     groupWith("slow", [3, null, 4]),
     groupWith("silent", [null]),
-  ]);
+  ], () => 2);
   assert.equal(count, LAGS_MAX + 2);
   assert.equal(lags.length, LAGS_MAX);
-  assert.deepEqual(lags[0], { group: "slow", topic: "t", lag: 7, members: 0 });
+  assert.deepEqual(lags[0], { group: "slow", topic: "t", lag: 7, missed: 2, members: 0 });
 });
 
 Deno.test("GroupLags asks other nodes now and then, and never waits long for them", async () => {
@@ -31,6 +31,7 @@ Deno.test("GroupLags asks other nodes now and then, and never waits long for the
   const lags = new GroupLags({
     clock,
     isCoordinator: () => isCoordinator,
+    skipped: () => 0,
     reports: () => {
       asked++;
       return answer();

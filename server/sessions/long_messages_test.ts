@@ -1,16 +1,10 @@
 import assert from "node:assert/strict";
-import { batchOf, RECORD_HEADER_BYTES } from "../../storage/mod.ts";
 import { RealClock } from "../../world/real/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import { MemoryPool, READ_BYTES_MAX, REQUEST_TIMEOUT_MS, UnavailableError } from "../common/mod.ts";
-import { unavailableBroker } from "../broker/mod.ts";
 import type { Entries } from "../replication/mod.ts";
-import { BufferBudget } from "./buffer_budget.ts";
-import { ClientSession } from "./text/client_session.ts";
-import { ClientConnection } from "./client_connection.ts";
 import { LongMessages } from "./long_messages.ts";
 import { idleConnection } from "../../tests/helpers/sessions/mod.ts";
-import { FakeConnection, sessionOptions } from "../../tests/helpers/text/mod.ts";
 
 const LONG_BYTES = 2 * READ_BYTES_MAX;
 const READERS = 20;
@@ -71,30 +65,4 @@ Deno.test("LongMessages.read() fails if there is no room for a long time, and le
   assert.equal((await session.read(read(100))).bytes.length, 100);
   other.release();
   assert.equal(room.usedBytes, 0);
-});
-
-Deno.test("ClientSession responds to a FETCH of a long message when there is room for it", async () => {
-  const room = new MemoryPool(LONG_BYTES, new RealClock());
-  const responses = new BufferBudget(READ_BYTES_MAX);
-  const connection = new FakeConnection();
-  const broker = Object.assign(unavailableBroker("not needed"), {
-    fetch: () => Promise.resolve(batchOf(new Uint8Array(LONG_BYTES - RECORD_HEADER_BYTES))),
-  });
-  const session = new ClientSession(
-    new ClientConnection(connection),
-    sessionOptions(new RealClock(), { broker, longMessages: room, responses }),
-  );
-  const ended = session.run();
-  const other = room.charge(LONG_BYTES, "other");
-  connection.requests("FETCH t 0");
-  for (let i = 0; i < 20; i++) await turn();
-  assert.deepEqual(connection.responses, []);
-  assert.ok(responses.take(READ_BYTES_MAX), "others can use the budget meanwhile");
-  responses.give(READ_BYTES_MAX);
-  other.release();
-  while (connection.responses.length === 0) await turn();
-  await turn();
-  assert.equal(room.usedBytes, 0, "its client has taken it");
-  connection.close();
-  await ended;
 });

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { findFreePorts, LocalNode } from "../../tools/local/mod.ts";
+import { PIPELINED_MAX } from "../../server/sessions/http/http_session.ts";
 import { testThatNeeds } from "../helpers/world/mod.ts";
 import {
   askOnce,
@@ -206,7 +207,8 @@ const REQUESTS = [
     )
   ),
 ];
-const REQUESTS_EACH = 100;
+/** With more, a node closes an HTTP connection at once. */
+const REQUESTS_EACH = PIPELINED_MAX;
 /**
  * How much a node's memory may grow. It needs some 100 MiB for these clients. The rest is for garbage that is
  * collected late on a busy machine. Without a limit it would be 100 MiB for each client that fetches.

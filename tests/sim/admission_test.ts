@@ -48,6 +48,27 @@ Deno.test("A long job that finds no memory keeps its attempt, and comes after a 
   await small.finish();
 });
 
+Deno.test("A fetch of a long batch comes after a stalled reader is evicted, whatever its limit", async () => {
+  const small = await SmallNode.start(1);
+  await small.append(keyedBatch([{ key: "a", value: LONG }], { codec: "zstd" }));
+  const request = { line: "GET /v1/topics/busy/batches?offset=0&maxBytes=1" };
+  await stall(small, request);
+  assert.match((await sendBehindStalled(small, request)).head, /^walrus-next-offset: 1/m);
+  await small.finish();
+});
+
+Deno.test("Only the route for messages takes lines, whose length has no limit", async () => {
+  const small = await SmallNode.start(1), body = keyedBatch([{ key: "k", value: "v" }]);
+  const headers = { "content-type": "application/x-ndjson" };
+  for (
+    const path of ["topics/busy/batches?partition=0", "imports/1/records?partition=0&offset=0"]
+  ) {
+    const response = sendHttp(small, { line: `POST /v1/${path}`, body, headers });
+    assert.equal((await small.clock.settle(response)).status, 415, path);
+  }
+  await small.finish();
+});
+
 Deno.test("A long request comes after a client that has stopped sending is evicted", async () => {
   const small = await SmallNode.start(1);
   const request = { line: "POST /v1/topics/busy/messages?key=k", body: LONG };

@@ -16,6 +16,8 @@ export interface ClientCluster extends DirectedCluster {
   readonly client: WalrusClient;
   /** The request lines that the client has sent by HTTP. */
   readonly requests: string[];
+  /** Number of connections that the client has opened. */
+  readonly connections: () => number;
   /** While `isLost` returns true for a request line, the connection breaks when the response arrives. */
   readonly faults: { isLost: (line: string) => boolean };
 }
@@ -33,9 +35,11 @@ export async function clientCluster(
   assert.equal(await cluster.ask(`REGISTER t ${settings}`), "OK");
   const { clock, machines } = cluster, wires = cluster.network.host("client");
   const requests: string[] = [], faults: ClientCluster["faults"] = { isLost: () => false };
+  let connections = 0;
   const network: Pick<Network, "connect"> = {
     connect: async (...all) => {
       const connection = await wires.connect(...all);
+      connections++;
       let isLost = false;
       return {
         remote: connection.remote,
@@ -57,7 +61,7 @@ export async function clientCluster(
   const client = await clock.settle(
     WalrusClient.connect(addresses, { clock, network, ...options }),
   );
-  const run = test({ ...cluster, client, faults, requests });
+  const run = test({ ...cluster, client, faults, requests, connections: () => connections });
   await clock.settle(run.finally(() => client.close()), { maxMs: 60_000 });
   cluster.finish();
 }

@@ -97,3 +97,12 @@ Deno.test("produce() continues in a topic that was created again", () =>
     await client.register("t");
     assert.equal((await client.produce("t", "c")).offset, 0);
   }));
+
+Deno.test("produce() and fetch() open no connection for each partition", () =>
+  clientCluster({ settings: "partitions=200" }, async ({ client, connections }) => {
+    const names = Array.from({ length: 200 }, (_, partition) => `t/${partition}`);
+    await Promise.all(names.map((name) => client.produce(name, "x")));
+    assert.ok(connections() <= 130, `${connections()} after producing`);
+    await Promise.all(names.map((name) => client.fetch(name, 0)));
+    assert.ok(connections() <= 200, `${connections()} after fetching`);
+  }));

@@ -8,6 +8,7 @@ import {
 import type { OffsetRange, TailOptions, WalrusClient } from "../../client/mod.ts";
 import { sleep } from "../../world/mod.ts";
 import { keyedBatch, RECORDED_MESSAGES, recordedBatches } from "../helpers/messages/mod.ts";
+import { metricValue } from "../helpers/metric_value.ts";
 import { clientCluster, valuesOf } from "./client_cluster.ts";
 import { sendHttp } from "./http_client.ts";
 import { openTransaction } from "./open_transaction.ts";
@@ -88,6 +89,41 @@ Deno.test("tail() with a group commits what was handled: at its start, while it 
     assert.deepEqual(await committed(client), [0, 4]);
     await client.commit("t/1", 3, { group: "g" });
     assert.deepEqual(await read(client, { group: "g" }), ["d"]);
+  }));
+
+Deno.test("tail() commits no start that is out of range", () =>
+  clientCluster({}, async ({ client, machines }) => {
+    await client.produce("t", ["a", "b"]);
+    await machines[0]!.node!.broker.deleteRecords("t", 1);
+    for (const from of [0, 99]) {
+      await assert.rejects(read(client, { group: "g", from }), OffsetOutOfRangeError);
+      assert.deepEqual(await committed(client), [null]);
+    }
+  }));
+
+Deno.test("tail() with a group reads all of a partition that was added between two runs", () =>
+  clientCluster({}, async ({ client }) => {
+    await read(client, { group: "g", from: "end" });
+    await client.register("t", { partitions: 2 });
+    await client.produce("t/1", "new");
+    assert.deepEqual(await read(client, { group: "g", from: "end" }), ["new"]);
+  }));
+
+Deno.test("A metric counts what is trimmed before a group has read it, also after the group goes on", () =>
+  clientCluster({}, async ({ client, clock, machines }) => {
+    const { broker } = machines[0]!.node!;
+    const missed = async () => {
+      await sleep(clock, 6000);
+      return await metricValue(broker, "walrus_consumer_group_missed_records_total");
+    };
+    await client.produce("t", ["a", "b", "c", "d"]);
+    await client.commit("t", 1, { group: "g" });
+    await broker.deleteRecords("t", 1);
+    assert.equal(await missed(), 0);
+    await broker.deleteRecords("t", 3);
+    assert.equal(await missed(), 2);
+    assert.deepEqual(await read(client, { group: "g", onTrimmed: () => {} }), ["d"]);
+    assert.equal(await missed(), 2);
   }));
 
 Deno.test("tail() ends when its client is closed, though it has more messages", () =>

@@ -12,7 +12,7 @@
  */
 
 import { DiskFullError, type Log } from "../../../storage/mod.ts";
-import { type Clock, sleep } from "../../../world/mod.ts";
+import { type Clock, Semaphore, sleep } from "../../../world/mod.ts";
 import {
   READ_BYTES_MAX,
   RemoteCorruptionError,
@@ -293,29 +293,6 @@ export function segmentWith(
 export function mustNotBeDeleted(metadata: MetadataState, target: SegmentTarget): void {
   if (!metadata.isGone(target)) return;
   throw new UnavailableError(`${target.partition}/${target.segment} was trimmed or deleted`);
-}
-
-/** Limits how many tasks run at the same time. The others wait, and run in the order in which they came. */
-class Semaphore {
-  #free: number;
-  readonly #queue: (() => void)[] = [];
-
-  constructor(count: number) {
-    this.#free = count;
-  }
-
-  /** Runs the work when it is its turn. */
-  async take<T>(work: () => Promise<T>): Promise<T> {
-    if (this.#free > 0) this.#free--;
-    else await new Promise<void>((resolve) => this.#queue.push(resolve));
-    try {
-      return await work();
-    } finally {
-      const next = this.#queue.shift();
-      if (next === undefined) this.#free++;
-      else next();
-    }
-  }
 }
 
 /**

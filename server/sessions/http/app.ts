@@ -23,6 +23,7 @@ import type { HttpParts } from "./open_http.ts";
 import { HttpError, problemResponse } from "./problems.ts";
 import { queueOperationRoutes } from "./queue_operations.ts";
 import { queueRoutes } from "./queues.ts";
+import { LINES_TYPE, mediaTypeOf } from "./request_body.ts";
 import { refusalOf } from "./request_guard.ts";
 import { admitMemory } from "./request_memory.ts";
 import { type App, type AppEnv, newApp, parametersOf } from "./routes.ts";
@@ -39,6 +40,8 @@ const DESCRIPTION = "Reads and changes topics, messages and everything else of a
 const NEEDS_LOGIN = /^\/(v1\/(?!session$)|metrics$)/;
 /** Load balancers ask these by the name of the cluster, and the answers are no secret. */
 const IS_HEALTH = /^\/(live|ready)$/;
+/** The only route that reads its body line by line. */
+const TAKES_LINES = /^\/v1\/topics\/[^/]+\/messages$/;
 const SESSION_PATH = "/v1/session";
 const METRICS_PATH = "/metrics";
 const METHODS = ["GET", "POST", "PUT", "PATCH", "DELETE"];
@@ -89,6 +92,7 @@ export function makeApp(parts: HttpParts): App {
     // ⛔ Not for strangers, who may ask for everything else: it reads the body.
     const isServed = NEEDS_LOGIN.test(req.path);
     const refusal = await admit(context) ?? unknownParameterOf(req) ?? refusalOfEncoding(req) ??
+      refusalOfLines(req) ??
       (isServed ? await refusalOfJson(req) : null);
     if (refusal === null && isServed) await admitMemory(context);
     if (refusal === null) await next();
@@ -162,6 +166,16 @@ function refusalOfEncoding(request: HonoRequest): HttpError | null {
   if (isPlain || request.raw.body === null) return null;
   const detail = `this node unpacks no bodies: send it as it is, and not with ${encoding}`;
   return new HttpError(415, "unsupportedEncoding", detail);
+}
+
+/** ⛔ A body of lines has no limit. A route that reads its whole body would fill the node's memory. */
+function refusalOfLines(request: HonoRequest): HttpError | null {
+  const hasLines = request.raw.body !== null &&
+    mediaTypeOf(request.header("content-type")) === LINES_TYPE;
+  if (!hasLines || TAKES_LINES.test(request.path)) return null;
+  const detail =
+    `${request.path} doesn't take ${LINES_TYPE}: see /openapi.json for its Content-Type`;
+  return new HttpError(415, "invalidRequest", detail);
 }
 
 function routesOf(app: App, method: string, path: string): RouterRoute[] {

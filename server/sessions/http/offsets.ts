@@ -94,10 +94,12 @@ export function offsetRoutes(): App {
   });
   app.openapi(commitOffsets, async (context) => {
     const { offsets, topic, topicId } = context.req.valid("json");
-    const { groups, partitions } = context.var.access.broker();
+    const broker = context.var.access.broker(), { groups, partitions } = broker;
     const commits = [];
     for (const [index, offset] of new Map(offsets.map((each) => [each.partition, each.offset]))) {
       const partition = await partitions.onlyOf(partitionIn(topic, index));
+      // This throws for an unknown partition. The coordinator would commit the others.
+      if (!partitions.isKnown(partition)) await broker.firstOffset(partition);
       commits.push({ partition, offset, topicId, leaderEpoch: -1, metadata: "", isKept: true });
     }
     await groups.coordinator(); // The first commit of a cluster creates the internal topic.

@@ -1,4 +1,7 @@
 import assert from "node:assert/strict";
+import { WalrusClient } from "../../../client/mod.ts";
+import { PATIENT } from "../../../tests/helpers/client/mod.ts";
+import { keyedBatch } from "../../../tests/helpers/messages/mod.ts";
 import { startTestNode } from "../../../tests/helpers/test_node.ts";
 import type { Operation, Resource } from "../../common/mod.ts";
 
@@ -93,4 +96,61 @@ Deno.test("A group's lag counts only the topics that the caller may see", async 
   }
   const lagFor = async (user: string) => (await node.ask(user, "GET /groups/g")).json.lag;
   assert.deepEqual([await lagFor("admin"), await lagFor("guest")], [3, 1]);
+});
+
+Deno.test("The routes for batches and offsets need Kafka's ACLs, and reveal no topic", async () => {
+  const users = {
+    writer: ["write topic open", "write topic new"],
+    reader: ["read topic open", "read group g"],
+    viewer: ["describe topic open", "describe group g"],
+    groupless: ["read topic open"],
+    topicless: ["describe topic open", "read group g"],
+  };
+  await using node = await setUp(users);
+  const requests = (topic: string) =>
+    [
+      [`POST /v1/topics/${topic}/producers`],
+      [`POST /v1/topics/${topic}/batches?partition=0`, keyedBatch([{ key: "k", value: "v" }])],
+      [`GET /v1/topics/${topic}/batches?offset=1`],
+      [`GET /v1/topics/${topic}/offsets`],
+      [`GET /v1/topics/${topic}/offsets?group=g`],
+      ["POST /v1/groups/g/offsets", { topic, offsets: [{ offset: 0 }] }],
+    ] as const;
+  const statuses = async (user: string, topic: string) => {
+    const found = [];
+    for (const [request, body] of requests(topic)) {
+      const [method, path] = request.split(" ") as [string, string];
+      const isBytes = body instanceof Uint8Array;
+      const response = await fetch(`http://${node.address}${path}`, {
+        method,
+        headers: {
+          ...body && { "content-type": isBytes ? "application/octet-stream" : "application/json" },
+          authorization: `Basic ${btoa(`${user}:${PASSWORD}`)}`,
+        },
+        body: isBytes ? new Uint8Array(body) : JSON.stringify(body) ?? null,
+      });
+      await response.bytes();
+      found.push(response.status);
+    }
+    return found.join(" ");
+  };
+  assert.equal(await statuses("writer", "open"), "200 200 403 200 403 403");
+  assert.equal(await statuses("reader", "open"), "403 403 200 200 200 204");
+  assert.equal(await statuses("viewer", "open"), "403 403 403 200 200 403");
+  assert.equal(await statuses("groupless", "open"), "403 403 200 200 403 403");
+  assert.equal(await statuses("topicless", "open"), "403 403 403 200 200 403");
+  assert.equal(await statuses("stranger", "open"), "401 401 401 401 401 401");
+  for (const topic of ["hidden", "missing"]) {
+    assert.equal(await statuses("reader", topic), "403 403 403 403 403 403", topic);
+  }
+  assert.match(await statuses("writer", "new"), /^404 404 /);
+});
+
+Deno.test("A commit with an unknown partition commits nothing", async () => {
+  await using node = await setUp({});
+  await using client = await WalrusClient.connect(node.address, PATIENT);
+  const offsets = [0, 1].map((partition) => ({ partition, offset: 0 }));
+  const commit = client.http("POST /v1/groups/g/offsets", { topic: "open", offsets });
+  await assert.rejects(commit, /unknown topic open\/1/);
+  assert.equal((await client.offsets("open", { group: "g" }))[0]!.committedOffset, null);
 });
