@@ -50,7 +50,7 @@ export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   },
   "tiered-reads": {
     summary: "reads from a slow bucket beside reads from a disk",
-    program: new URL("cluster/old_data.ts", import.meta.url),
+    program: new URL("./cluster/tiered_storage.ts", import.meta.url),
   },
   "sealed-reads": {
     summary: "reads through a node with and without a replica",
@@ -86,7 +86,7 @@ export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   },
   "lone-appends": {
     summary: "appends of one message to each of many partitions",
-    program: new URL("scaling/lone_appends.ts", import.meta.url),
+    program: new URL("./scaling/single_appends.ts", import.meta.url),
   },
   terabytes: {
     summary: "a node with 20 TB: start, memory, a full disk",

@@ -7,7 +7,7 @@
 import { TOPIC_DEFAULTS } from "../server/broker/mod.ts";
 import { NODE_SETTINGS, type Setting, variableOf } from "../server/common/mod.ts";
 import { TOPIC_SETTINGS } from "../server/metadata/mod.ts";
-import { GROUP_SETTINGS } from "../server/queues/mod.ts";
+import { GROUP_SETTINGS } from "../server/features/queues/mod.ts";
 import { PROCESS_SETTINGS } from "./process_settings.ts";
 
 /** Returns all settings by scope. Those that `walrus serve` reads at its start have a `variable`. */

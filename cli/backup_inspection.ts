@@ -4,7 +4,7 @@
  * @module
  */
 
-import { messagesOf } from "../server/messages/mod.ts";
+import { messagesOf } from "../server/records/mod.ts";
 import { parsePartitionName } from "../server/metadata/mod.ts";
 import {
   bytesOf,
@@ -18,13 +18,13 @@ import {
   readCommitted,
   type RestorePlan,
   wantedOf,
-} from "../server/restore/mod.ts";
+} from "../server/features/backup/restore/mod.ts";
 import { EXIT } from "./common/mod.ts";
 import { BufferedOutput } from "./dump.ts";
 import { alignedTable, counted, grouped } from "./shell/cluster_view.ts";
 import { type FormatFlags, messagePrinter } from "./shell/message_format.ts";
 import type { BackupFlags, RestoreFlags, RestoreParts } from "./restore_command.ts";
-import { bytesText, lossesOf, momentLine, notesOf, offerOf, withPlan } from "./opened_backup.ts";
+import { bytesText, lossesOf, restorePointLine, notesOf, offerOf, withPlan } from "./opened_backup.ts";
 import { withProgress } from "./download_progress.ts";
 
 /** Says what a restore would bring back. It reads lists and indexes, and no messages. Returns the exit code. */
@@ -34,14 +34,14 @@ export function describeBackup(flags: RestoreFlags, parts: RestoreParts): Promis
     const rows = [...Map.groupBy(partitions, ({ info }) => info.topic.name)].map(([name, all]) => {
       const sum = (of: (planned: PlannedPartition) => number) =>
         all.map(of).reduce((a, b) => a + b);
-      const offsets = sum(({ endOffset: end, info: { hiddenBefore, segments: [first] } }) =>
-        Math.max(0, end - Math.max(first?.baseOffset ?? end, hiddenBefore))
+      const offsets = sum(({ endOffset: end, info: { deleteRecordsOffset, segments: [first] } }) =>
+        Math.max(0, end - Math.max(first?.baseOffset ?? end, deleteRecordsOffset))
       );
       return [name, grouped(all.length), grouped(offsets), bytesText(sum(bytesOf))];
     }).sort(([a], [b]) => a! < b! ? -1 : 1);
     const head = ["topic", "partitions", "offsets", "size"];
     parts.output.out([
-      momentLine(plan),
+      restorePointLine(plan),
       ...alignedTable(head, rows, { right: head.slice(1) }).map((line) => `${line}\n`),
       `${counted(coordinator.groupCount, "group")}, ${counted(state.queues.byId.size, "queue")}, `,
       `${counted(state.users.byName.size, "user")}\n`,
@@ -63,7 +63,7 @@ export function verifyBackup(
 ): Promise<number> {
   const { output } = parts;
   return withPlan(flags, parts, async (plan) => {
-    const { backup: { clusterId }, bytes, lostCursorSegments, moment, records } = plan;
+    const { backup: { clusterId }, bytes, lostOffsetsSegments, moment, records } = plan;
     const holes: Hole[] = [];
     let done = 0;
     await withProgress({ output, totalBytes: bytes }, async (onProgress) => {
@@ -78,9 +78,9 @@ export function verifyBackup(
     });
     const losses = lossesOf(plan, holes, { isInPart: true });
     const damaged = [...records.lostObjects], time = isoText(moment.timeMs);
-    const report = { clusterId, time, bytes, holes, lostCursorSegments, damaged };
+    const report = { clusterId, time, bytes, holes, lostOffsetsSegments, damaged };
     const lines = [
-      momentLine(plan),
+      restorePointLine(plan),
       ...notesOf(plan),
       ...damaged.map((name) => `NOTE ${name} is damaged, or was deleted\n`),
       ...losses.length > 0 ? losses : ["All good: all of it can be read.\n"],
@@ -132,15 +132,15 @@ export async function readPartitions(
   const holes: Hole[] = [];
   let done = 0;
   for (const planned of plan.partitions) {
-    const { endOffset, info: { hiddenBefore, name: partition, segments } } = planned;
+    const { endOffset, info: { deleteRecordsOffset, name: partition, segments } } = planned;
     const start = segments[0]?.baseOffset ?? endOffset, bytes = bytesOf(planned);
     let end = start;
     const skipTo = (offset: number) => {
-      if (offset > Math.max(end, hiddenBefore)) {
+      if (offset > Math.max(end, deleteRecordsOffset)) {
         holes.push({ partition, firstOffset: end, endOffset: offset });
       }
     };
-    await readCommitted(plan, { segments: wantedOf(planned), hiddenBefore }, async (records) => {
+    await readCommitted(plan, { segments: wantedOf(planned), deleteRecordsOffset }, async (records) => {
       skipTo(records.firstOffset);
       end = records.firstOffset + records.count;
       await take(planned, records);

@@ -5,7 +5,7 @@
  * @module
  */
 
-import type { Fingerprint, ObjectBuilder } from "../server/bucket/mod.ts";
+import type { Fingerprint, ObjectBuilder } from "../server/features/backup/mod.ts";
 import { UnreadableFramesError } from "../storage/mod.ts";
 import {
   type ObjectBody,

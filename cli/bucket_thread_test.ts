@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { objectBuilderOf, type ObjectPlan } from "../server/bucket/mod.ts";
+import { objectBuilderOf, type ObjectPlan } from "../server/features/backup/mod.ts";
 import { openDisk } from "../storage/disk/mod.ts";
 import { batchOf, openLogStore, UnreadableFramesError } from "../storage/mod.ts";
 import { RealClock, RealRandom } from "../world/real/mod.ts";
@@ -26,7 +26,7 @@ Deno.test("openBucket() makes of a store's files the object that the store's thr
     const logs = await openLogStore(world), log = logs.create("log");
     await Promise.all([1, 2, 3].map((n) => log.append(batchOf(new Uint8Array(700_000).fill(n)))));
     const frames = (await log.locate(0, 3))!, records = await log.read(0, { maxBytes: 1 });
-    const pieceOf = { partition: "t", bornSegment: 1, segment: 1, baseOffset: 0, generation: 0 };
+    const pieceOf = { partition: "t", topicEpoch: 1, segment: 1, baseOffset: 0, generation: 0 };
     const planOf = (own = frames, spreadMs = 0): ObjectPlan => ({
       ...{ header: null, blockBytes: 2 ** 20, fingerprint: { lengthBytes: -1, checksum: 0 } },
       steps: async function* () {

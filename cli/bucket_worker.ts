@@ -5,7 +5,7 @@
  */
 
 import { openShim } from "../ffi/shim.ts";
-import { objectBuilderOf } from "../server/bucket/object_builder.ts";
+import { objectBuilderOf } from "../server/features/backup/object_builder.ts";
 import { directReaderOf } from "../storage/disk/direct_reads.ts";
 import {
   type Crc32c,
@@ -50,7 +50,7 @@ class BucketWorker {
   /** By call: who waits for the next item of its stream. */
   readonly #waiting = new Map<number, (next: IteratorResult<unknown> | null) => void>();
   /** When the limit allows the next piece. */
-  #nextPieceMs = 0;
+  #nextChunkMs = 0;
 
   constructor(scope: WorkerScope, settings: BucketSettings) {
     this.#scope = scope;
@@ -126,8 +126,8 @@ class BucketWorker {
     const bytesPerMs = this.#settings.bytesPerSecond / 1000;
     for await (const piece of body instanceof Uint8Array ? [body] : body) {
       if (bytesPerMs > 0) {
-        const nowMs = this.#clock.nowMs(), waitMs = Math.max(0, this.#nextPieceMs - nowMs);
-        this.#nextPieceMs = nowMs + waitMs + piece.length / bytesPerMs;
+        const nowMs = this.#clock.nowMs(), waitMs = Math.max(0, this.#nextChunkMs - nowMs);
+        this.#nextChunkMs = nowMs + waitMs + piece.length / bytesPerMs;
         if (waitMs >= 1) await sleep(this.#clock, waitMs);
       }
       yield piece;

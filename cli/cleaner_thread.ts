@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { CleanerThread } from "../server/compaction/mod.ts";
+import type { CleanerThread } from "../server/features/compaction/mod.ts";
 import type { WorkerSource } from "./workers.ts";
 
 /** Starts a worker. It takes one call at a time. After an error, or `close()`, all calls are rejected. */

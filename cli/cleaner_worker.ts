@@ -4,7 +4,7 @@
  * @module
  */
 
-import { Cleaner } from "../server/compaction/cleaner.ts";
+import { Cleaner } from "../server/features/compaction/cleaner.ts";
 import { lowerPriority } from "./worker_priority.ts";
 
 /** What a worker has of its own. */

@@ -39,7 +39,7 @@ export async function prepareDataDirectory(
   }
   const logNames = logFiles.filter((path) => path !== null)
     .map((path) => relative(resolve(dataDir), resolve(path)));
-  const strange = await findStrangeFile(dataDir, logNames);
+  const strange = await findUnexpectedFile(dataDir, logNames);
   if (strange !== undefined) {
     throw new FailureError(
       `The data directory ${dataDir} has no Walrus data in it, but other files (${strange}). ` +
@@ -54,7 +54,7 @@ export async function prepareDataDirectory(
  * Makes a node's files readable by their owner only, as new ones are. They hold everybody's messages, and what proves the
  * passwords of users. Older versions left them to all users of the machine, if the directory was open to them.
  */
-export async function hideFromOthers(dataDir: string, logger: Logger): Promise<void> {
+export async function restrictPermissions(dataDir: string, logger: Logger): Promise<void> {
   let files = 0;
   try {
     for await (const { name } of Deno.readDir(dataDir)) {
@@ -93,7 +93,7 @@ function isNodeFile(name: string): boolean {
  * Finds a file that is not ours in a directory that no node has used. A used directory may hold other files. It may lack
  * the lock file: that is empty, and some backup tools leave it out.
  */
-async function findStrangeFile(
+async function findUnexpectedFile(
   dataDir: string,
   logNames: readonly string[],
 ): Promise<string | undefined> {

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { openDisk } from "../storage/disk/mod.ts";
 import { openLogStore } from "../storage/mod.ts";
 import { RealClock, RealRandom } from "../world/real/mod.ts";
-import { hideFromOthers, prepareDataDirectory } from "./data_directory.ts";
+import { restrictPermissions, prepareDataDirectory } from "./data_directory.ts";
 import { silentLogger } from "../world/mod.ts";
 import { inFolder } from "../tests/helpers/world/mod.ts";
 
@@ -46,7 +46,7 @@ Deno.test("prepareDataDirectory() creates the directory if the log file is to be
     await assert.rejects(Deno.stat(`${dataDir}2`), "only a log file needs it now");
   }));
 
-Deno.test("hideFromOthers() leaves a node's files to their owner, new ones too, and says so once", () =>
+Deno.test("restrictPermissions() leaves a node's files to their owner, new ones too, and says so once", () =>
   inDataDirectory(async (dataDir) => {
     await Deno.mkdir(dataDir, { mode: 0o755 });
     const disk = await openDisk({ directory: dataDir });
@@ -65,7 +65,7 @@ Deno.test("hideFromOthers() leaves a node's files to their owner, new ones too, 
     const lines: unknown[] = [];
     const logger = { ...silentLogger, log: (...line: unknown[]) => void lines.push(line) };
     for (let start = 0; start < 2; start++) {
-      await hideFromOthers(dataDir, logger);
+      await restrictPermissions(dataDir, logger);
       assert.deepEqual(await open(), ["walrus.log"]);
       assert.equal(lines.length, 1);
     }

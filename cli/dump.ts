@@ -11,7 +11,7 @@ import {
   isTransactionalBatch,
   messagesOf,
   producerIdOf,
-} from "../server/messages/mod.ts";
+} from "../server/records/mod.ts";
 import { parsePartitionName } from "../server/metadata/mod.ts";
 import {
   logNameOf as replicaLogNameOf,
@@ -21,8 +21,8 @@ import {
 import { logNameOf } from "../storage/library/mod.ts";
 import {
   COLD_LIST_NAME,
-  type EntryTaker,
-  type TakenEntry,
+  type EntryVisitor,
+  type VisitedEntry,
   type VerifyReport,
   verifyStore,
 } from "../storage/mod.ts";
@@ -56,7 +56,7 @@ export async function runDump(topic: string, flags: DumpFlags, output: Output): 
   const print = messagePrinter(buffered, flags);
   const counts = { count: 0, unreadable: 0, aborted: 0, undecided: 0 };
   const outcomes = new Outcomes();
-  const printAll = (log: string, firstOffset: number, entry: TakenEntry) => {
+  const printAll = (log: string, firstOffset: number, entry: VisitedEntry) => {
     const outcome = outcomes.of(log, entry);
     if (outcome !== "committed") counts[outcome] += entry.positions;
     if (outcome === "aborted") return;
@@ -68,7 +68,7 @@ export async function runDump(topic: string, flags: DumpFlags, output: Output): 
       print({ headers, key, timestampMs: timestampMs < 0 ? null : timestampMs, value });
     }
   };
-  const read = (take: EntryTaker["take"]) =>
+  const read = (take: EntryVisitor["take"]) =>
     verifyStore({ disk, clock: new RealClock(), crc: disk.crc32c }, {
       choose: (names) => logsOf(topic, names, flags.segments),
       take,
@@ -98,7 +98,7 @@ export async function runDump(topic: string, flags: DumpFlags, output: Output): 
 /** Names the producer and partition of a transactional batch or a marker; `null`: it is another record. */
 function producerOf(
   log: string,
-  { bytes, end, isBatch, isBlank, start }: TakenEntry,
+  { bytes, end, isBatch, isBlank, start }: VisitedEntry,
 ): string | null {
   const isInside = (isBatch || isBlank) && start < end && isTransactionalBatch(bytes, start);
   return isInside ? `${producerIdOf(bytes, start)} ${parseSegmentLogName(log)?.partition}` : null;
@@ -110,7 +110,7 @@ class Outcomes {
   readonly #markers: Map<string, { areAborts: boolean[]; passed: number }> = new Map();
 
   /** For each record of the first reading. */
-  note(log: string, entry: TakenEntry): void {
+  note(log: string, entry: VisitedEntry): void {
     const producer = entry.isBlank ? producerOf(log, entry) : null;
     if (producer === null) return;
     const markers = this.#markers.get(producer) ?? { areAborts: [], passed: 0 };
@@ -119,7 +119,7 @@ class Outcomes {
   }
 
   /** For each record of the second one. */
-  of(log: string, entry: TakenEntry): "aborted" | "committed" | "undecided" {
+  of(log: string, entry: VisitedEntry): "aborted" | "committed" | "undecided" {
     const producer = producerOf(log, entry);
     if (producer === null) return "committed";
     const markers = this.#markers.get(producer);

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { Walrus } from "../storage/library/mod.ts";
 import { openDisk } from "../storage/disk/mod.ts";
-import { encodeMarker } from "../server/messages/mod.ts";
+import { encodeMarker } from "../server/records/mod.ts";
 import {
   batchOf,
   crc32cByTables as crc32c,
@@ -9,7 +9,7 @@ import {
   RecordBatchBuilder,
 } from "../storage/mod.ts";
 import { RealClock, RealRandom } from "../world/real/mod.ts";
-import { addValues, encodeBatch, producedBatch } from "../tests/helpers/messages/mod.ts";
+import { addValues, encodeBatch, producedBatch } from "../tests/helpers/records/mod.ts";
 import { type DumpFlags, runDump } from "./dump.ts";
 import { painterFor, segmentRange } from "./common/mod.ts";
 

@@ -71,11 +71,11 @@ export class GarbageCollector {
     if (this.#begunMs !== null) this.#isNearLimit = false;
     this.#begunMs = performance.now();
     const { external, heapTotal, heapUsed } = Deno.memoryUsage();
-    const roomBytes = HEAP_LIMITS_MAX * getHeapStatistics().heap_size_limit - heapTotal - external;
+    const headroomBytes = HEAP_LIMITS_MAX * getHeapStatistics().heap_size_limit - heapTotal - external;
     const neededBytes = this.#isNearLimit
       ? SAFE_GROWTH * (heapUsed + external)
       : MARKING_GROWTH.factor * heapUsed + MARKING_GROWTH.bytes;
-    withBallast(Math.max(0, Math.floor(Math.min(neededBytes, roomBytes))), () => {});
+    withBallast(Math.max(0, Math.floor(Math.min(neededBytes, headroomBytes))), () => {});
   }
 
   /** Collects all garbage at once. It stops the node for about 2 ms per MiB of the heap. */

@@ -5,8 +5,8 @@
  */
 
 import { join } from "node:path";
-import { makeJoinToken } from "../server/membership/cluster_keys.ts";
-import { type Identity, IDENTITY_FILES } from "../server/membership/identity.ts";
+import { makeJoinToken } from "../server/cluster/membership/cluster_keys.ts";
+import { type Identity, IDENTITY_FILES } from "../server/cluster/membership/identity.ts";
 import { FailureError, systemReason } from "./common/mod.ts";
 
 /** How long a token can be used, milliseconds. */

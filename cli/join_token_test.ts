@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { readJoinToken } from "../server/membership/cluster_keys.ts";
+import { readJoinToken } from "../server/cluster/membership/cluster_keys.ts";
 import { newJoinToken } from "./join_token.ts";
 
 Deno.test("newJoinToken() makes a token for half an hour, from the files of a member", async () => {

@@ -28,22 +28,22 @@ const COLLECTIONS = {
 /** Above this part of the budget, work that allocates megabytes waits for the end of each collection. */
 const TIGHT_FROM = 0.78;
 /** Above this part there is no room for a large step: one with a message of 16 MiB takes up to 70 MiB. */
-const NO_ROOM_FROM = 0.89;
+const PRESSURE_FROM = 0.89;
 /**
  * But a large step fits while the memory that the kernel can't evict is below this part. The kernel may have to evict
  * code for it, so it happens only after this pause, in milliseconds.
  */
 const EVICTION = { below: 0.82, pauseMs: 5000 } as const;
 /** Without room, this growth makes an incremental collection due. */
-const NO_ROOM_GROWTH = 0.025;
+const PRESSURE_GROWTH = 0.025;
 /**
  * After this time without room, a full collection makes room, in milliseconds: it also shrinks V8's heap. ⛔ It comes
  * before the longest pause below ends. Otherwise a large step would begin at the limit.
  */
-const NO_ROOM_MS_MAX = 28_000;
+const PRESSURE_MS_MAX = 28_000;
 /** The pause after a large step, by the part of the budget above which it applies. It ends when memory is free again. */
 const LARGE_STEP_PAUSES = [
-  { from: NO_ROOM_FROM, pauseMs: 30_000 },
+  { from: PRESSURE_FROM, pauseMs: 30_000 },
   { from: 0.85, pauseMs: 1000 },
   { from: TIGHT_FROM, pauseMs: 200 },
 ] as const;
@@ -87,7 +87,7 @@ export class MemoryPressure {
   #last: Collection | null = null;
   #wasStopped = false;
   /** When a full collection must make room; `null`: there is room. `Infinity`: one has run, and has not helped. */
-  #roomDueMs: number | null = null;
+  #pressureDueMs: number | null = null;
   /** The step that has caused a collection still uses its memory. So another collection must follow. */
   #isFollowUpDue = false;
 
@@ -130,11 +130,11 @@ export class MemoryPressure {
     const isIncrementalDue = this.#isDue("incremental", residentBytes);
     const isCritical = residentBytes - fileBytes >= COLLECTIONS.full.from * this.#budgetBytes;
     if (this.#isDue("full", residentBytes) && isCritical) return "full";
-    const hasRoom = residentBytes < NO_ROOM_FROM * this.#budgetBytes ||
+    const hasCapacity = residentBytes < PRESSURE_FROM * this.#budgetBytes ||
       this.#fitsByEviction(sample);
-    this.#roomDueMs = hasRoom ? null : this.#roomDueMs ?? nowMs + NO_ROOM_MS_MAX;
-    if (nowMs >= (this.#roomDueMs ?? Infinity)) {
-      this.#roomDueMs = Infinity;
+    this.#pressureDueMs = hasCapacity ? null : this.#pressureDueMs ?? nowMs + PRESSURE_MS_MAX;
+    if (nowMs >= (this.#pressureDueMs ?? Infinity)) {
+      this.#pressureDueMs = Infinity;
       return "full";
     }
     if (nowMs < this.#sweepEndMs) return null;
@@ -156,8 +156,8 @@ export class MemoryPressure {
   #isDue(kind: Collection, residentBytes: number): boolean {
     const { from, growth } = COLLECTIONS[kind];
     const lowest = this.#lowestBytes[kind] = Math.min(this.#lowestBytes[kind], residentBytes);
-    const hasRoom = residentBytes < NO_ROOM_FROM * this.#budgetBytes;
-    const growthMin = kind === "incremental" && !hasRoom ? NO_ROOM_GROWTH : growth;
+    const hasCapacity = residentBytes < PRESSURE_FROM * this.#budgetBytes;
+    const growthMin = kind === "incremental" && !hasCapacity ? PRESSURE_GROWTH : growth;
     return residentBytes >= from * this.#budgetBytes &&
       residentBytes - lowest >= growthMin * this.#budgetBytes;
   }
@@ -181,7 +181,7 @@ export function watchMemory(
       trimMalloc();
     }
     const { rss } = Deno.memoryUsage();
-    const fileBytes = rss >= NO_ROOM_FROM * budgetBytes ? readFileBytes() : 0;
+    const fileBytes = rss >= PRESSURE_FROM * budgetBytes ? readFileBytes() : 0;
     const sample = { nowMs, fileBytes, residentBytes: rss, isCollecting: collector.isCollecting };
     const { collection, throttle } = pressure.remedyFor(sample);
     turns.throttle(throttle);

@@ -7,14 +7,14 @@
 import { openShim } from "../ffi/mod.ts";
 import {
   Backup,
-  DamagedRestorePointError,
+  CorruptRestorePointError,
   type Hole,
   isoText,
   lastCompleteBefore,
   planRestore,
   type RestorePlan,
   withUntrusted,
-} from "../server/restore/mod.ts";
+} from "../server/features/backup/restore/mod.ts";
 import { crc32cByTables } from "../storage/mod.ts";
 import { LogLimiter, ObjectStoreError, printableText } from "../world/mod.ts";
 import { RealClock, sha256InBackground } from "../world/real/mod.ts";
@@ -53,7 +53,7 @@ export async function withPlan<T>(
       const plan = await planRestore(backup, { atMs: at, topic });
       return await withUntrusted(plan.moment.timeMs, () => use(plan));
     } catch (error) {
-      if (!(error instanceof DamagedRestorePointError)) throw error;
+      if (!(error instanceof CorruptRestorePointError)) throw error;
       const timeMs = await lastCompleteBefore(backup, {
         timeMs: error.timeMs,
         topic,
@@ -81,7 +81,7 @@ export async function withPlan<T>(
 }
 
 /** One line: which moment it is, and how much it has. */
-export function momentLine({ backup, bytes, moment, partitions }: RestorePlan): string {
+export function restorePointLine({ backup, bytes, moment, partitions }: RestorePlan): string {
   const topics = new Set(partitions.map(({ info }) => info.topic.name)).size;
   return `Cluster ${backup.clusterId} as of ${isoText(moment.timeMs)} ` +
     `(${durationText(Date.now() - moment.timeMs)} ago): ${counted(topics, "topic")}, ` +
@@ -101,7 +101,7 @@ export function notesOf({ cursors, partitions }: RestorePlan): string[] {
 
 /** What the backup lacks. `isInPart`: only some of each range may be missing. */
 export function lossesOf(
-  { lostCursorSegments }: RestorePlan,
+  { lostOffsetsSegments }: RestorePlan,
   holes: readonly Hole[],
   { isInPart = false } = {},
 ): string[] {
@@ -112,7 +112,7 @@ export function lossesOf(
     const offsets = `offsets ${firstOffset} to ${endOffset - 1}`;
     return `${partition}: the backup lacks ${isInPart ? "some or all of the " : ""}${offsets}`;
   });
-  if (lostCursorSegments > 0) {
+  if (lostOffsetsSegments > 0) {
     texts.push("the backup lacks some commits: groups may be further back than they were");
   }
   return texts.map((text) => `BAD  ${text}\n`);

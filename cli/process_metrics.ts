@@ -7,8 +7,8 @@
 import process from "node:process";
 import { counter, defineMetrics, gauge, type Metrics } from "../server/metrics/mod.ts";
 
-/** Declares them. `certificateEndMs`: when the certificate expires, milliseconds since 1970; `null` without TLS. */
-export function processMetrics(certificateEndMs: () => number | null): Metrics {
+/** Declares them. `certificateExpiryMs`: when the certificate expires, milliseconds since 1970; `null` without TLS. */
+export function processMetrics(certificateExpiryMs: () => number | null): Metrics {
   return [defineMetrics({
     // Standard names, which dashboards for any program know.
     process_resident_memory_bytes: gauge("Resident memory size.", () => Deno.memoryUsage().rss),
@@ -23,7 +23,7 @@ export function processMetrics(certificateEndMs: () => number | null): Metrics {
     walrus_tls_certificate_expiry_timestamp_seconds: gauge(
       "Expiry of the TLS certificate, as Unix time. Only with TLS.",
       () => {
-        const endMs = certificateEndMs();
+        const endMs = certificateExpiryMs();
         return endMs && endMs / 1000;
       },
     ),

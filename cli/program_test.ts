@@ -12,7 +12,7 @@ import {
 } from "./common/mod.ts";
 import { findFreePorts } from "../tools/local/mod.ts";
 import { makeProgram, runProgram } from "./program.ts";
-import { positionsTable } from "./shell/group_commands.ts";
+import { offsetsTable } from "./shell/group_commands.ts";
 
 /** Runs a command line and returns its output. */
 async function run(...args: string[]): Promise<{ code: number; out: string; error: string }> {
@@ -298,11 +298,11 @@ testCli("walrus cli groups shows how far groups lag, moves and deletes them", as
   match((await cli("groups", "delete", "billing")).error, /there is no group billing/);
 });
 
-Deno.test("positionsTable() shows the member of each partition", () => {
+Deno.test("offsetsTable() shows the member of each partition", () => {
   const position = { topic: "t", partition: 1, committed: 1000, end: 3500, lag: 2500, member: "m" };
   const committedTime = new Date(2026, 0, 5, 10, 30).toISOString();
   const members = [{ id: "m", client: "app", host: "::1", partitions: 1 }];
-  deepStrictEqual(positionsTable({ members, positions: [{ ...position, committedTime }] }), [
+  deepStrictEqual(offsetsTable({ members, positions: [{ ...position, committedTime }] }), [
     "partition  committed    end    lag  since                member",
     "t/1            1,000  3,500  2,500  2026-01-05 10:30:00  app at ::1",
   ]);

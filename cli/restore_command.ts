@@ -1,7 +1,7 @@
 /**
  * The commands that read a backup: `walrus restore`, and `dump` and `verify` with `--from`. This file has the flags.
  * `restore_into_directory.ts` makes a data directory, `restore_into_cluster.ts` a topic in a running cluster, and `backup_inspection.ts` only reads.
- * Uses `server/restore/`.
+ * Uses `server/features/backup/restore/`.
  *
  * @module
  */

@@ -6,13 +6,13 @@
 
 import { WalrusClient } from "../client/mod.ts";
 import { settingsOf } from "../server/broker/topic_settings.ts";
-import type { Hole, RestorePlan } from "../server/restore/mod.ts";
-import type { Import, LocalNode } from "../server/sessions/http/api.ts";
+import type { Hole, RestorePlan } from "../server/features/backup/restore/mod.ts";
+import type { Import, LocalNode } from "../server/protocols/http/api.ts";
 import { RecordBatchBuilder, RecordReader } from "../storage/mod.ts";
 import { accessOf, EXIT, type Output, OWNER_SOCKET_ADDRESS, passwordPrompt } from "./common/mod.ts";
 import { readPartitions } from "./backup_inspection.ts";
 import type { RestoreFlags, RestoreParts } from "./restore_command.ts";
-import { lossesOf, momentLine, notesOf, offerOf, withPlan } from "./opened_backup.ts";
+import { lossesOf, restorePointLine, notesOf, offerOf, withPlan } from "./opened_backup.ts";
 import { withProgress } from "./download_progress.ts";
 
 /** The last request waits for thousands of logs and for metadata. Milliseconds. */
@@ -34,7 +34,7 @@ export async function restoreIntoCluster(
   try {
     const { clusterId: runningId } = await client.http<LocalNode>("GET /v1/node");
     return await withPlan({ ...flags, runningId }, parts, async (plan) => {
-      output.out([momentLine(plan), ...notesOf(plan)].join(""));
+      output.out([restorePointLine(plan), ...notesOf(plan)].join(""));
       const { partitions } = plan, settings = settingsOf(partitions[0]!.info.topic);
       const topic = { name, partitions: partitions.length, settings };
       const { id } = await client.http<Import>("POST /v1/imports", topic);

@@ -11,7 +11,7 @@ import {
   restore,
   RestoreError,
   type RestorePlan,
-} from "../server/restore/mod.ts";
+} from "../server/features/backup/restore/mod.ts";
 import { openDisk, type RealDisk } from "../storage/disk/mod.ts";
 import { RealClock, RealRandom } from "../world/real/mod.ts";
 import { describeError, EXIT, FailureError } from "./common/mod.ts";
@@ -21,7 +21,7 @@ import {
   bytesText,
   durationText,
   lossesOf,
-  momentLine,
+  restorePointLine,
   notesOf,
   offerOf,
   withPlan,
@@ -43,12 +43,12 @@ export async function restoreIntoDirectory(
     const disk = await openDisk({ directory: dataDir });
     try {
       await mustBeFree(disk);
-      output.out([momentLine(whole), ...notesOf(whole)].join(""));
-      const room = await roomOf(dataDir, disk);
+      output.out([restorePointLine(whole), ...notesOf(whole)].join(""));
+      const room = await freeSpaceOf(dataDir, disk);
       const isQuick = whole.bytes <= Math.min(room, DOWNLOADED_BYTES_MAX) && isUnfoldable(whole);
       const isAll = flags.download === undefined ? isQuick : flags.download === "all";
       const plan = isAll ? whole : await leavingInBucket(whole);
-      mustHaveRoom(plan, { dataDir, room });
+      mustHaveCapacity(plan, { dataDir, room });
       const world = { disk, clock: new RealClock(), random: new RealRandom(), crc32c: disk.crc32c };
       const { holes } = await withProgress(
         { output, totalBytes: plan.bytes },
@@ -88,13 +88,13 @@ export async function restoreIntoDirectory(
 }
 
 /** What an interrupted restore has written counts, too. */
-async function roomOf(dataDir: string, disk: RealDisk): Promise<number> {
+async function freeSpaceOf(dataDir: string, disk: RealDisk): Promise<number> {
   const { freeBytes = Infinity } = await volumeOf(dataDir) ?? {};
   return (await disk.list()).reduce((sum, { sizeBytes }) => sum + sizeBytes, freeBytes);
 }
 
 /** It would take hours to find that out by trying. */
-function mustHaveRoom(
+function mustHaveCapacity(
   { bytes }: RestorePlan,
   { dataDir, room }: { dataDir: string; room: number },
 ): void {

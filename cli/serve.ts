@@ -44,7 +44,7 @@ import { chooseMemoryBytes, readMemoryLimits } from "./memory_limit.ts";
 import { GarbageCollector } from "./garbage_collector.ts";
 import { watchMemory } from "./memory_watch.ts";
 import { watchOldGarbage } from "./old_garbage.ts";
-import { hideFromOthers, prepareDataDirectory, volumeOf } from "./data_directory.ts";
+import { restrictPermissions, prepareDataDirectory, volumeOf } from "./data_directory.ts";
 import { firstSteps } from "./first_steps.ts";
 import { type ProcessSignals, StopRequest } from "./process_signals.ts";
 import { RELOAD_JOB, type ReloadedFile, reloadFiles } from "./reloaded_files.ts";
@@ -139,7 +139,7 @@ async function serveFrom(
     watcher: reactor,
     ...(shimPath && { shimPath }),
   });
-  await hideFromOthers(dataDir, logger);
+  await restrictPermissions(dataDir, logger);
   const objectStore = plan.bucket &&
     (await import("./bucket_thread.ts")).openBucket(plan.bucket.url, worker, {
       ...plan.bucket,
@@ -162,16 +162,16 @@ async function serveFrom(
     ...(auditLog !== null && { auditLogger: auditLoggerTo(auditLog) }),
     ...(traceFolder !== null && { segmentEvents: traceInto(traceFolder, plan.config.nodeId) }),
   };
-  let endMs = tls && tls.certificateEndMs;
+  let endMs = tls && tls.certificateExpiryMs;
   const reloaded: ReloadedFile[] = [];
   if (logFile !== null) reloaded.push({ name: "log file", read: () => logFile.reopen() });
   if (auditLog !== null) reloaded.push({ name: "audit log", read: () => auditLog.reopen() });
   if (plan.tls !== null) {
     const files = plan.tls;
     const read = () => {
-      const { settings, certificateEndMs } = readTls(files, logger);
+      const { settings, certificateExpiryMs } = readTls(files, logger);
       network.replaceTls(settings);
-      endMs = certificateEndMs;
+      endMs = certificateExpiryMs;
     };
     reloaded.push({ name: "certificates", read });
   }
@@ -247,14 +247,14 @@ function ownerToken(dataDir: string, logger: Logger): { localToken?: string } {
 function readTls(
   files: TlsFiles,
   logger: Logger,
-): { settings: TlsSettings; certificateEndMs: number } {
+): { settings: TlsSettings; certificateExpiryMs: number } {
   const { endMs, ...identity } = identityIn({
     certificate: readPem("--tls-cert", files.certificate),
     key: readPem("--tls-key", files.key),
   });
   const authorities = files.authority === null ? [] : [readPem("--tls-ca", files.authority)];
   warnOfEnd({ clock: new RealClock(), endMs: () => endMs, logger });
-  return { settings: { identity, authorities }, certificateEndMs: endMs };
+  return { settings: { identity, authorities }, certificateExpiryMs: endMs };
 }
 
 async function runNode(

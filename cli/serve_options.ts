@@ -26,7 +26,7 @@ import {
   type ValuesOf,
   variableOf,
 } from "../server/common/mod.ts";
-import { readJoinToken } from "../server/membership/cluster_keys.ts";
+import { readJoinToken } from "../server/cluster/membership/cluster_keys.ts";
 import { type LogThreshold, TrustedProxies } from "../world/real/mod.ts";
 import { type Address, isLoopback } from "../world/mod.ts";
 import {

@@ -1,6 +1,6 @@
 import { deepStrictEqual, partialDeepStrictEqual, strictEqual, throws } from "node:assert/strict";
 import { makeServeCommand, planServe, type ServeFlags, type ServePlan } from "./serve_options.ts";
-import { makeJoinToken } from "../server/membership/cluster_keys.ts";
+import { makeJoinToken } from "../server/cluster/membership/cluster_keys.ts";
 
 function plan(args: string[], environment: Record<string, string> = {}): ServePlan {
   const command = makeServeCommand().exitOverride().configureOutput({ outputError: () => {} });

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { COLD_LIST_NAME, keepAdvice, type VerifyReport, verifyStore } from "../storage/mod.ts";
+import { COLD_LIST_NAME, preserveDirectoryAdvice, type VerifyReport, verifyStore } from "../storage/mod.ts";
 import { openDisk } from "../storage/disk/mod.ts";
 import { RealClock } from "../world/real/mod.ts";
 import { EXIT, FailureError, type Output } from "./common/mod.ts";
@@ -73,12 +73,12 @@ function describe(report: VerifyReport): string {
   if (report.missing.length > 0) {
     lines.push(
       "The list above may be incomplete. Nothing is lost if the data files come back: is their disk mounted, and do " +
-        `links to them lead there? Only if they are lost for good: ${keepAdvice()}`,
+        `links to them lead there? Only if they are lost for good: ${preserveDirectoryAdvice()}`,
     );
   } else if (report.bad.some(({ log, kind }) => log === JOURNAL && kind === "corrupt")) {
     lines.push(
       "The journal is damaged: no node can start with this directory, and the list above may be incomplete. " +
-        `${keepAdvice()} If there are none, a backup may have more.`,
+        `${preserveDirectoryAdvice()} If there are none, a backup may have more.`,
     );
   }
   if (report.bad.some(({ log }) => log === COLD_LIST_NAME)) {

@@ -9,7 +9,7 @@ import { joinBytes } from "../world/bytes.ts";
 import type { Clock } from "../world/clock.ts";
 import type { Timer } from "../world/event_loop.ts";
 import type { Connection } from "../world/network.ts";
-import { STOOD_STILL_MS } from "./dispatcher.ts";
+import { PROCESS_PAUSED_MS } from "./dispatcher.ts";
 
 const HEAD_BYTES_MAX = 64 * 1024;
 const BODY_BYTES_MAX = 128 * 1024 * 1024;
@@ -95,8 +95,8 @@ export class HttpConnection {
     const expire = () => this.#progressMs === sinceMs ? this.close() : this.#watch(timeoutMs);
     this.#timer = clock.after(Math.max(0, atMs - clock.nowMs()), () => {
       // ⛔ A late timer means that this process was blocked, for example by a handler. The response may have arrived.
-      if (clock.nowMs() - atMs <= STOOD_STILL_MS) expire();
-      else this.#timer = clock.after(STOOD_STILL_MS, expire);
+      if (clock.nowMs() - atMs <= PROCESS_PAUSED_MS) expire();
+      else this.#timer = clock.after(PROCESS_PAUSED_MS, expire);
     });
   }
 

@@ -7,7 +7,7 @@
 import type { Bytes } from "./message_types.ts";
 
 /** Arguments of one call of `String.fromCharCode`. */
-const CHARS_TOGETHER = 8192;
+const CHARS_PER_STEP = 8192;
 /** A text of this length is sent as base64 if JSON's escapes would make it longer than that. */
 const LONG_TEXT_CHARS = 1024;
 
@@ -23,8 +23,8 @@ export function encodeJsonBytes(bytes: Bytes | null): JsonBytes {
     return isShorter ? bytes : encodeJsonBytes(new TextEncoder().encode(bytes));
   }
   let text = "";
-  for (let at = 0; at < bytes.length; at += CHARS_TOGETHER) {
-    text += Reflect.apply(String.fromCharCode, null, bytes.subarray(at, at + CHARS_TOGETHER));
+  for (let at = 0; at < bytes.length; at += CHARS_PER_STEP) {
+    text += Reflect.apply(String.fromCharCode, null, bytes.subarray(at, at + CHARS_PER_STEP));
   }
   return { base64: btoa(text) };
 }

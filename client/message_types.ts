@@ -46,13 +46,13 @@ export interface NewMessage {
 }
 
 /** Where a message is. */
-export interface MessagePlace {
+export interface MessagePosition {
   /** Number of the partition, from 0. */
   partition: number;
   offset: number;
 }
 
 /** Adjacent offsets of one partition, from `offset` on. */
-export interface OffsetRange extends MessagePlace {
+export interface OffsetRange extends MessagePosition {
   count: number;
 }

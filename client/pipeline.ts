@@ -43,11 +43,11 @@ export interface PipelineEvents {
   /** Called before a request gets its answer. Returns true if the request will be sent to another node instead. */
   maybeRetryElsewhere(request: PendingRequest, response: Response): boolean;
   /** A request was answered. */
-  onAnswered(): void;
+  onResponded(): void;
   /** Bytes were received, so the node is alive. */
   onReceived(): void;
   /** Answers came, or a write has finished: there may be room for more requests. */
-  onRoom(): void;
+  onCapacity(): void;
   /**
    * The connection has ended. `unanswered` are the requests that were sent, at least in part, in this order. `isRestUndone`:
    * the node announced that it would close the connection, so these requests had no effect.
@@ -66,7 +66,7 @@ export class Pipeline {
   #isEnded = false;
   #isRestUndone = false;
   /** The node has answered a request. */
-  hasAnswer = false;
+  hasResponse = false;
 
   readonly #connection: Connection;
   readonly #reader: FrameReader;
@@ -89,7 +89,7 @@ export class Pipeline {
   }
 
   /** Whether the write buffer has room for another request. */
-  get hasWriteRoom(): boolean {
+  get hasWriteCapacity(): boolean {
     return this.#filling.lengthBytes < WRITE_BYTES_MAX;
   }
 
@@ -125,7 +125,7 @@ export class Pipeline {
         [this.#filling, this.#leaving] = [this.#leaving, this.#filling];
         await this.#connection.write(this.#leaving.bytes);
         this.#leaving.clear();
-        if (!this.#isEnded) this.#events.onRoom();
+        if (!this.#isEnded) this.#events.onCapacity();
       }
     } catch (error) {
       this.end(error as Error);
@@ -142,7 +142,7 @@ export class Pipeline {
         this.#events.onReceived();
         this.#reader.filled(count);
         this.#handleFrames();
-        if (!this.#isEnded) this.#events.onRoom();
+        if (!this.#isEnded) this.#events.onCapacity();
       }
     } catch (error) {
       this.end(error as Error);
@@ -152,9 +152,9 @@ export class Pipeline {
   #handleFrames(): void {
     let status;
     while ((status = this.#reader.next()) === "frame") {
-      this.hasAnswer = true;
+      this.hasResponse = true;
       const response = parseResponse(this.#reader.bytes, this.#reader.start, this.#reader.end);
-      if (this.inFlight === 0) throw unaskedError(response);
+      if (this.inFlight === 0) throw unsolicitedError(response);
       const request = this.#inFlight[this.#answered++]!;
       if (this.#answered === this.#inFlight.length) this.#inFlight.length = this.#answered = 0;
       if (!request.settled) this.#settle(request, response);
@@ -163,7 +163,7 @@ export class Pipeline {
         throw new ProtocolError("The node closed the connection.");
       }
     }
-    if (this.#answered >= COMPACT_AT_ANSWERED) {
+    if (this.#answered >= COMPACT_AT_COMPLETED) {
       this.#inFlight = this.#inFlight.slice(this.#answered);
       this.#answered = 0;
     }
@@ -178,7 +178,7 @@ export class Pipeline {
   #settle(request: PendingRequest, response: Response): void {
     if (this.#events.maybeRetryElsewhere(request, response)) return;
     request.settled = true;
-    this.#events.onAnswered();
+    this.#events.onResponded();
     try {
       request.answer(response);
     } catch (error) {
@@ -194,9 +194,9 @@ export class Pipeline {
 }
 
 /** Answered requests stay at the front of the list until there are so many. Then they are removed together. */
-const COMPACT_AT_ANSWERED = 1024;
+const COMPACT_AT_COMPLETED = 1024;
 
-function unaskedError(response: Response): Error {
+function unsolicitedError(response: Response): Error {
   // A node that has too many connections sends an error before it closes this one.
   if (response.kind === "error") return new ServerError(response.message);
   return new ProtocolError("The node sent an answer without a request.");

@@ -14,7 +14,7 @@ import {
 } from "./errors.ts";
 import { type HttpTransport, isRetriable } from "./http_transport.ts";
 import { mustSplit, recordOf } from "./message.ts";
-import type { Bytes, MessagePlace, NewMessage, NewRecord } from "./message_types.ts";
+import type { Bytes, MessagePosition, NewMessage, NewRecord } from "./message_types.ts";
 import { encodeBatch, recordsBytesMax } from "./record_batch.ts";
 import { retry } from "./retry.ts";
 import { partitionOfKey } from "./wire/key_partition.ts";
@@ -70,7 +70,7 @@ export class Producer {
   }
 
   /** See `WalrusClient.produce`. */
-  async produce(name: string, messages: readonly (Bytes | NewMessage)[]): Promise<MessagePlace> {
+  async produce(name: string, messages: readonly (Bytes | NewMessage)[]): Promise<MessagePosition> {
     const { clock, maxFrameBytes, maxWaiting } = this.#parts;
     const { partition: named, topic } = mustSplit(name), nowMs = Math.round(clock.wallMs());
     const records = messages.map((message) => recordOf(message, nowMs));
@@ -199,7 +199,7 @@ class PartitionProducer {
     const records = calls.flatMap(({ records }) => records), next = this.#next;
     const body = encodeBatch(records, next);
     const send = () =>
-      this.#parts.transport.send<MessagePlace>(`POST ${this.#path}`, { body, isBulk: true });
+      this.#parts.transport.send<MessagePosition>(`POST ${this.#path}`, { body, isBulk: true });
     try {
       let { offset } = await retry(send, this.#parts);
       next.sequence = (next.sequence + records.length) % SEQUENCES;

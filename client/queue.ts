@@ -1,7 +1,7 @@
 /**
  * A queue, as a program sees it: a loop over jobs, or a handler for each of them (spec/QUEUES.md).
  *
- * Each loop runs one `QueueWorker`. That takes jobs in batches, which `Prefetch` sizes. `LeaseKeeper` extends their
+ * Each loop runs one `QueueWorker`. That takes jobs in batches, which `Prefetch` sizes. `LeaseRenewer` extends their
  * leases, and `Acknowledger` sends their results. All requests go through the client's `HttpTransport`.
  *
  * @module
@@ -13,7 +13,7 @@ import type { HttpRequest, HttpTransport } from "./http_transport.ts";
 import type { Job } from "./job.ts";
 import { emptyReport, type QueueOptions, type WorkerReport } from "./queue_options.ts";
 import { QueueRequests, REQUEST_JOBS_MAX } from "./queue_requests.ts";
-import type { DeadLetter, SeekChange, SeekOptions, SeekPosition, SentBack } from "./queue_types.ts";
+import type { DeadLetter, SeekChange, SeekOptions, SeekPosition, RedriveResult } from "./queue_types.ts";
 import { QueueWorker } from "./queue_worker.ts";
 import type { RunningWorkers } from "./running_workers.ts";
 
@@ -158,8 +158,8 @@ export class Queue implements AsyncIterable<Job> {
    *
    * @throws {ServerError} if the queue has no such letter, or it was sent back already.
    */
-  async sendBack({ letterOffset }: Pick<DeadLetter, "letterOffset">): Promise<void> {
-    await this.#parts.http(`POST ${this.#requests.path}/dead-letters/${letterOffset}/send-back`);
+  async redriveMessages({ deadLetterOffset }: Pick<DeadLetter, "deadLetterOffset">): Promise<void> {
+    await this.#parts.http(`POST ${this.#requests.path}/dead-letters/${deadLetterOffset}/redrive`);
   }
 
   /**
@@ -167,8 +167,8 @@ export class Queue implements AsyncIterable<Job> {
    *
    * @throws {ServerError} like {@link purge}.
    */
-  sendAllBack(): Promise<SentBack> {
-    return this.#parts.http(`POST ${this.#requests.path}/send-back`);
+  redriveAll(): Promise<RedriveResult> {
+    return this.#parts.http(`POST ${this.#requests.path}/redrive`);
   }
 
   #startWorker(concurrency: number): QueueWorker {

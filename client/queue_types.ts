@@ -26,8 +26,8 @@ export interface SeekChange {
 
 /** A dead letter that was not sent back. */
 export interface DeadLetter {
-  /** Its offset in the dead-letter topic, for `queue.sendBack()`. */
-  readonly letterOffset: number;
+  /** Its offset in the dead-letter topic, for `queue.redriveMessages()`. */
+  readonly deadLetterOffset: number;
   /** The partition of its job. */
   readonly partition: number;
   /** The offset of its job. */
@@ -42,8 +42,8 @@ export interface DeadLetter {
   readonly preview: string | null;
 }
 
-/** The result of `queue.sendAllBack()`. */
-export interface SentBack {
+/** The result of `queue.redriveAll()`. */
+export interface RedriveResult {
   /** Their jobs wait again. */
   readonly sent: number;
   /** Neither the topic nor a letter has their messages any more. */

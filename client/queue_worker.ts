@@ -20,7 +20,7 @@ import { JobError } from "./errors.ts";
 import { isRetriable } from "./http_transport.ts";
 import { Acknowledger } from "./acknowledger.ts";
 import { type Delivery, describeJobs, TakenJob } from "./job.ts";
-import { LeaseKeeper } from "./lease_keeper.ts";
+import { LeaseRenewer } from "./lease_renewer.ts";
 import { Prefetch } from "./prefetch.ts";
 import { emptyReport, type QueueOptions, type WorkerReport } from "./queue_options.ts";
 import {
@@ -74,7 +74,7 @@ export class QueueWorker {
   readonly #report = emptyReport();
   readonly #prefetch: Prefetch;
   readonly #acknowledger: Acknowledger;
-  readonly #leases: LeaseKeeper;
+  readonly #leases: LeaseRenewer;
   /** Jobs that no handler has begun. The next one is the last. */
   #prefetched: TakenJob[] = [];
   #hold: { timer: Timer; untilMs: number } | null = null;
@@ -96,7 +96,7 @@ export class QueueWorker {
     this.#options = options;
     const countMax = options.prefetchMax ?? PREFETCH_MAX_DEFAULT;
     this.#prefetch = new Prefetch({ concurrency: parts.concurrency, countMax });
-    this.#leases = new LeaseKeeper(parts);
+    this.#leases = new LeaseRenewer(parts);
     this.#acknowledger = new Acknowledger({
       ...parts,
       isStopping: () => this.#isStopping,
@@ -189,7 +189,7 @@ export class QueueWorker {
     if (this.#isStopping) return this.#drain();
     const nowMs = this.#parts.clock.nowMs();
     // Handlers that compute without a pause keep the timer from firing.
-    if (this.#hold !== null && nowMs >= this.#hold.untilMs) this.#giveBackStale();
+    if (this.#hold !== null && nowMs >= this.#hold.untilMs) this.#releaseStale();
     while (this.#idle.length > 0 && this.#prefetched.length > 0) {
       const running = { taken: this.#prefetched.pop()!, begunMs: nowMs };
       this.#begin(running);
@@ -264,7 +264,7 @@ export class QueueWorker {
     this.#prefetched = all.filter(({ hasResult }) => !hasResult).reverse();
     if (this.#prefetched.length <= this.#idle.length) return;
     const holdMs = Math.min(HOLD_MS_MAX, leaseMs / 3);
-    const timer = clock.after(holdMs, () => this.#giveBackStale());
+    const timer = clock.after(holdMs, () => this.#releaseStale());
     this.#hold = { timer, untilMs: delivery.receivedMs + holdMs };
   }
 
@@ -284,7 +284,7 @@ export class QueueWorker {
     }
   }
 
-  #giveBackStale(): void {
+  #releaseStale(): void {
     this.#prefetch.reset();
     this.#giveBack(this.#prefetched.splice(0));
     this.#endHold();

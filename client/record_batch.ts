@@ -1,6 +1,6 @@
 /**
  * Kafka's record batches (format 2) without compression, as the client sends and receives them. The layout is in
- * server/messages/record_batch.ts and records.ts.
+ * server/records/record_batch.ts and records.ts.
  *
  * @module
  */

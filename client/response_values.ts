@@ -65,7 +65,7 @@ export function closesConnection(message: string): boolean {
   return message.endsWith(": closing the connection");
 }
 
-export function wrongAnswerError(command: Command, response: Response): ProtocolError {
+export function unexpectedResponseError(command: Command, response: Response): ProtocolError {
   return new ProtocolError(
     `The node sent a wrong answer to ${command} (${response.kind}): is this a Walrus client port?`,
   );

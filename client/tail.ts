@@ -6,7 +6,7 @@
  */
 
 import { type Clock, sleep } from "../world/clock.ts";
-import { untilLeft } from "../world/until_left.ts";
+import { untilReturned } from "../world/until_returned.ts";
 import { type Consumer, type Fetched, type KnownOffsets, mustHaveEnd } from "./consumer.ts";
 import { OffsetOutOfRangeError, TopicRecreatedError } from "./errors.ts";
 import { mustSplit } from "./message.ts";
@@ -75,7 +75,7 @@ export function tail(
   name: string,
   options: TailOptions,
 ): AsyncGenerator<Message, void, undefined> {
-  return untilLeft((ending) => new Tail(parts, { ...options, ending, name }).messages());
+  return untilReturned((ending) => new Tail(parts, { ...options, ending, name }).messages());
 }
 
 /** Owns the positions of one loop. */

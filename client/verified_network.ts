@@ -27,8 +27,8 @@ const ANSWER_BYTES_MAX = 4096;
 const FIRST_REQUEST_BYTES = 10;
 
 const SPEAKS_TLS = "The node uses TLS: connect with the option tls, or with --tls-ca <path>.";
-const NO_ANSWER = "The connection was closed without an answer: is this a Walrus client port?";
-const OTHER_ANSWER = "It answers in another protocol: is this a Walrus client port?";
+const NO_RESPONSE = "The connection was closed without an answer: is this a Walrus client port?";
+const UNEXPECTED_RESPONSE = "It answers in another protocol: is this a Walrus client port?";
 
 /** Options of {@link VerifiedNetwork}. */
 export interface VerifiedNetworkOptions {
@@ -36,7 +36,7 @@ export interface VerifiedNetworkOptions {
   password: string | undefined;
   user?: string | undefined;
   /** Whether the client has other addresses. A node that stops then tells the client to leave. */
-  knowsOthers: boolean;
+  hasOtherAddresses: boolean;
   clock: Clock;
 }
 
@@ -48,16 +48,16 @@ export class VerifiedNetwork implements Pick<Network, "connect"> {
 
   constructor(
     network: Pick<Network, "connect">,
-    { clock, knowsOthers, password, user }: VerifiedNetworkOptions,
+    { clock, hasOtherAddresses, password, user }: VerifiedNetworkOptions,
   ) {
     this.#network = network;
     this.#clock = clock;
     // `PING` also tells the node that this client can change to another node. An empty request only gets an error.
-    const check = (knowsOthers ? "PING" : "").padEnd(FIRST_REQUEST_BYTES, "\n");
+    const check = (hasOtherAddresses ? "PING" : "").padEnd(FIRST_REQUEST_BYTES, "\n");
     if (password === undefined) this.#commands = [check];
     else {
       const login = ["AUTH", user, password].filter((word) => word !== undefined).join(" ");
-      this.#commands = knowsOthers ? [login, check] : [login];
+      this.#commands = hasOtherAddresses ? [login, check] : [login];
     }
   }
 
@@ -71,7 +71,7 @@ export class VerifiedNetwork implements Pick<Network, "connect"> {
       isLate = true;
       connection.close(); // This ends the pending read.
     });
-    const refusal = await this.#refusalOf(connection).catch((error: Error) => error.message);
+    const refusal = await this.#rejectionOf(connection).catch((error: Error) => error.message);
     timer.cancel();
     if (refusal === null && !isLate) return connection;
     connection.close();
@@ -80,13 +80,13 @@ export class VerifiedNetwork implements Pick<Network, "connect"> {
   }
 
   /** Sends the first requests. Returns `null` if the node accepts the client, otherwise the reason. */
-  async #refusalOf(connection: Connection): Promise<string | null> {
+  async #rejectionOf(connection: Connection): Promise<string | null> {
     const request = new RequestWriter();
     for (const command of this.#commands) request.addCommand(command);
     await connection.write(request.bytes);
     const reader = new FrameReader({ maxFrameBytes: ANSWER_BYTES_MAX });
     for (const command of this.#commands) {
-      const refusal = await readRefusal(connection, reader, {
+      const refusal = await readRejection(connection, reader, {
         isLogin: command.startsWith("AUTH "),
       });
       if (refusal !== null) return refusal;
@@ -97,7 +97,7 @@ export class VerifiedNetwork implements Pick<Network, "connect"> {
 }
 
 /** Reads the next answer. Returns `null` if the node accepts the client, otherwise the reason. */
-async function readRefusal(
+async function readRejection(
   connection: Connection,
   reader: FrameReader,
   { isLogin }: { isLogin: boolean },
@@ -106,13 +106,13 @@ async function readRefusal(
     const count = status === "more" ? await connection.read(reader.space()) : null;
     if (count === null) {
       if (isTlsAlert(reader.bytes)) return SPEAKS_TLS;
-      return reader.isMidFrame ? OTHER_ANSWER : NO_ANSWER;
+      return reader.isMidFrame ? UNEXPECTED_RESPONSE : NO_RESPONSE;
     }
     reader.filled(count);
   }
   const answer = parseResponse(reader.bytes, reader.start, reader.end);
   if (answer.kind === "ok") return null;
-  if (answer.kind !== "error") return OTHER_ANSWER;
+  if (answer.kind !== "error") return UNEXPECTED_RESPONSE;
   // A node that answers a check with an error is alive. If it needs a password, the next request gets the error.
   return isLogin || isUnavailable(answer.message) ? `${answer.message}.` : null;
 }

@@ -18,14 +18,14 @@ import { TopicPage, TopicsPage } from "./topics/mod.ts";
 import { QueuePage, QueuesPage } from "./queues/mod.ts";
 import { TransactionsPage } from "./transactions/mod.ts";
 import { UserPage, UsersPage } from "./users/mod.ts";
-import { Empty, linkTo, usePlace } from "./ui/mod.ts";
+import { Empty, linkTo, useRoute } from "./ui/mod.ts";
 
 const CLUSTER_REFRESH_MS = 5000;
 /** An administrator may change what one may do, or log one out. */
 const SESSION_REFRESH_MS = 30_000;
 
 function Console(): JSX.Element {
-  const { path: [place = "topics", name, part = ""] } = usePlace();
+  const { path: [place = "topics", name, part = ""] } = useRoute();
   const session = usePolled<Session>(apiPath(["session"]), SESSION_REFRESH_MS);
   const cluster = usePolled<Cluster>(apiPath(["cluster"]), CLUSTER_REFRESH_MS);
   useClusterHistory(cluster.value);
@@ -55,31 +55,31 @@ function Console(): JSX.Element {
     >
       <Page
         {...{ cluster, name, part, place }}
-        seesAll={session.value === null || isAdministrator}
+        canDescribeAll={session.value === null || isAdministrator}
       />
     </Shell>
   );
 }
 
 function Page(
-  { cluster, name, part, place, seesAll }: {
+  { cluster, name, part, place, canDescribeAll }: {
     cluster: Polled<Cluster>;
     /** The parts of the address. */
     place: string;
     name: string | undefined;
     part: string;
     /** Whether every topic and group is listed. */
-    seesAll: boolean;
+    canDescribeAll: boolean;
   },
 ): JSX.Element {
   switch (place) {
     case "topics":
       return name === undefined
-        ? <TopicsPage seesAll={seesAll} />
+        ? <TopicsPage canDescribeAll={canDescribeAll} />
         : <TopicPage key={name} name={name} tab={part} />;
     case "groups":
       return name === undefined
-        ? <GroupsPage seesAll={seesAll} />
+        ? <GroupsPage canDescribeAll={canDescribeAll} />
         : <GroupPage key={name} name={name} />;
     case "queues":
       return name === undefined

@@ -43,7 +43,7 @@ export class LongSends {
   }
 
   /** Call it before a socket is closed. */
-  noteClose(fd: number): void {
+  recordClose(fd: number): void {
     if (this.#open.delete(fd) && this.#holdsMore(fd)) this.#closedMs.push(this.#clock.nowMs());
   }
 

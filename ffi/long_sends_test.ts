@@ -19,13 +19,13 @@ Deno.test("LongSends allows another socket only when one holds no more than all 
 
 Deno.test("LongSends counts a closed socket while the system may keep its bytes", () => {
   const { sends, time, unsent } = full();
-  sends.noteClose(3);
-  sends.noteClose(LONG_SENDS_MAX); // it had no place
+  sends.recordClose(3);
+  sends.recordClose(LONG_SENDS_MAX); // it had no place
   time.ms = CLOSED_KEPT_MS - 1;
   assert(!sends.allows(3), "the number is another socket's now");
   time.ms++;
   assert(sends.allows(3));
   unsent[4] = 0;
-  sends.noteClose(4);
+  sends.recordClose(4);
   assert(sends.allows(LONG_SENDS_MAX));
 });

@@ -133,7 +133,7 @@ export class NativeConnection implements Connection, DirectConnection {
   close(): void {
     if (this.#fd < 0) return;
     this.#unwatch();
-    this.#reactor.longSends.noteClose(this.#fd);
+    this.#reactor.longSends.recordClose(this.#fd);
     this.#reactor.sockets.walrus_close(this.#fd);
     this.#fd = -1;
     const read = this.#read;

@@ -38,7 +38,7 @@ const RUNTIME_THREADS = 0xfffffffe;
  * ⛔ The runtime reads again after a full buffer. Only when it finds nothing, it looks at its epoll set before it hears the
  * bell again. With a longer buffer, it would take the next byte without a look.
  */
-const BELL_BYTES = 1;
+const WAKEUP_BYTES = 1;
 
 /** Bits of the events that handlers get: `epoll_event.events`. */
 export const READABLE = 0x1;
@@ -106,9 +106,9 @@ export class Reactor {
   #next: "immediate" | "bell" | "event" = "event";
   /** When a turn last had something to do. */
   #busyMs = 0;
-  #rungMs = 0;
+  #wakeupMs = 0;
   /** The runtime has something to do that it finds only when it looks. */
-  #mustLook = false;
+  #mustPoll = false;
   /** Since the last turn. The eventfd of the runtime's threads is reported then, whether or not there is a result. */
   #hasWoken = false;
   #turns = 0;
@@ -138,9 +138,9 @@ export class Reactor {
     this.#pointer = pointer;
     this.longSends = new LongSends(clock, library.symbols.walrus_unsent);
     const onread = {
-      buffer: new Uint8Array(BELL_BYTES),
+      buffer: new Uint8Array(WAKEUP_BYTES),
       callback: () => {
-        this.#onBell();
+        this.#onWakeup();
         return true;
       },
     };
@@ -213,11 +213,11 @@ export class Reactor {
     this.#clock.soon(this.#turn);
   }
 
-  #onBell(): void {
+  #onWakeup(): void {
     if (this.#isClosed || this.#next === "immediate") return; // it rang while the reactor was woken otherwise
     if (this.#next === "event") this.#watchAgain();
     this.#next = "immediate"; // a handler that calls `soon` must not start another one
-    this.#run({ isRung: true });
+    this.#run({ isWakeupPending: true });
   }
 
   #watchAgain(): void {
@@ -225,17 +225,17 @@ export class Reactor {
     this.#hasWoken = true;
   }
 
-  readonly #turn = (): void => this.#run({ isRung: false });
+  readonly #turn = (): void => this.#run({ isWakeupPending: false });
 
-  /** `isRung`: the runtime is reading from the bell. */
-  #run({ isRung }: { isRung: boolean }): void {
+  /** `isWakeupPending`: the runtime is reading from the bell. */
+  #run({ isWakeupPending }: { isWakeupPending: boolean }): void {
     if (this.#isClosed) return;
     this.#turns++;
     const tasks = this.#tasks;
     const calls = this.#calls;
     const isIdle = tasks.length === 0 && calls.length === 0;
     const { walrus_reactor_wait: wait, walrus_reactor_ring: ring } = this.#library.symbols;
-    const count = wait(this.#pointer, this.#ready, isIdle && !isRung ? WAIT_MS : 0);
+    const count = wait(this.#pointer, this.#ready, isIdle && !isWakeupPending ? WAIT_MS : 0);
     assert(count >= 0, "an open reactor can wait");
     if (!isIdle) {
       this.#tasks = [];
@@ -244,8 +244,8 @@ export class Reactor {
     let events = 0;
     for (let at = 0; at < 2 * count; at += 2) {
       const slot = this.#ready[at]!;
-      if (slot === RUNTIME) this.#mustLook = true;
-      else if (slot === RUNTIME_THREADS) this.#mustLook ||= !this.#hasWoken;
+      if (slot === RUNTIME) this.#mustPoll = true;
+      else if (slot === RUNTIME_THREADS) this.#mustPoll ||= !this.#hasWoken;
       else {
         events++;
         this.#handlers[slot]?.(this.#ready[at + 1]!);
@@ -261,15 +261,15 @@ export class Reactor {
     if (!isIdle || events > 0) this.#busyMs = nowMs;
     else if (nowMs - this.#busyMs > QUIET_MS && this.#tasks.length + this.#calls.length === 0) {
       this.#next = "event";
-      this.#mustLook = false;
+      this.#mustPoll = false;
       return this.#library.symbols.walrus_reactor_sleep(this.#pointer);
     }
     // Without the runtime's epoll set, the runtime must look at it regularly.
-    if (!this.#knowsRuntime && nowMs - this.#rungMs > WAIT_MS) this.#mustLook = true;
-    if (this.#mustLook && !isRung) {
+    if (!this.#knowsRuntime && nowMs - this.#wakeupMs > WAIT_MS) this.#mustPoll = true;
+    if (this.#mustPoll && !isWakeupPending) {
       this.#next = "bell";
-      this.#mustLook = false;
-      this.#rungMs = nowMs;
+      this.#mustPoll = false;
+      this.#wakeupMs = nowMs;
       return ring(this.#pointer);
     }
     this.#next = "immediate";

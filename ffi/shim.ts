@@ -196,8 +196,8 @@ export async function openShim(options: { path?: string } = {}): Promise<OpenShi
   const build = await buildShim();
   if (!build.ok) return build;
   let library = tryLoad(build.path);
-  const mayBeDamaged = library instanceof Error && !(library instanceof Deno.errors.NotCapable);
-  if (mayBeDamaged && !build.built && (await buildShim({ isAnew: true })).ok) {
+  const mayBeCorrupt = library instanceof Error && !(library instanceof Deno.errors.NotCapable);
+  if (mayBeCorrupt && !build.built && (await buildShim({ isAnew: true })).ok) {
     library = tryLoad(build.path);
   }
   return open(build.path, library);

@@ -134,7 +134,7 @@ export class RaftCore {
    * This node has its own reason to think that the process of node `id` has ended. If that one leads, it gives up the lease,
    * and answers the pre-votes that it has ignored: their senders may have noticed it a moment earlier. Returns whether it led.
    */
-  forgetLeader(id: number): boolean {
+  clearLeader(id: number): boolean {
     const state = this.#state;
     if (state.role !== "follower" || state.leader !== id) return false;
     state.leader = NO_NODE;
@@ -151,7 +151,7 @@ export class RaftCore {
     if (message.term > state.term) {
       if (!this.#meetNewTerm(message)) return;
     } else if (message.term < state.term) {
-      return this.#answerOldTerm(message);
+      return this.#replyToOldTerm(message);
     }
     this.#dispatch(message);
   }
@@ -185,7 +185,7 @@ export class RaftCore {
     }
   }
 
-  #answerOldTerm(message: Message): void {
+  #replyToOldTerm(message: Message): void {
     const state = this.#state;
     switch (message.type) {
       case "AppendRequest":

@@ -30,7 +30,7 @@ import {
 } from "../world/mod.ts";
 import {
   DiskFullError,
-  keepAdvice,
+  preserveDirectoryAdvice,
   type Log,
   LogClosedError,
   type LogStore,
@@ -76,7 +76,7 @@ export const RECORD_SNAPSHOT_MARKER: number = TYPES.indexOf("marker") + 1;
 /** The log's name in the store. */
 export const RAFT_LOG_NAME = "raft/log";
 /** Size of a snapshot piece, and roughly of the largest append. */
-const SNAPSHOT_PIECE_BYTES = 512 * 1024;
+const SNAPSHOT_RECORD_BYTES = 512 * 1024;
 /** How long to wait before a retry if the disk is full. */
 const FULL_DISK_RETRY_MS = 500;
 const READ_BYTES = 4 * 1024 * 1024;
@@ -133,7 +133,7 @@ export class DurableRaftLog {
     // It was never acknowledged and is dropped, so that a group can continue after all its members lost power.
     if (log.damage.length > 0) {
       throw new RaftLogCorruptError(
-        `The Raft log on disk is damaged, so this node may have forgotten a vote. ${keepAdvice()}`,
+        `The Raft log on disk is damaged, so this node may have forgotten a vote. ${preserveDirectoryAdvice()}`,
       );
     }
     const durable = new DurableRaftLog(log, options);
@@ -190,8 +190,8 @@ export class DurableRaftLog {
     const builder = this.#builder;
     builder.clear();
     if (persist.snapshot !== null) {
-      for (const piece of this.#snapshotPieces(persist.snapshot.snapshot)) {
-        if (builder.lengthBytes > 0 && builder.lengthBytes + piece.length > SNAPSHOT_PIECE_BYTES) {
+      for (const piece of this.#snapshotRecordsOf(persist.snapshot.snapshot)) {
+        if (builder.lengthBytes > 0 && builder.lengthBytes + piece.length > SNAPSHOT_RECORD_BYTES) {
           batches.push(builder.copy());
           builder.clear();
         }
@@ -292,9 +292,9 @@ export class DurableRaftLog {
     for (const job of jobs) job.reject(error);
   }
 
-  *#snapshotPieces({ data, index }: Snapshot): Generator<Uint8Array> {
-    for (let offset = 0; offset === 0 || offset < data.length; offset += SNAPSHOT_PIECE_BYTES) {
-      const piece = data.subarray(offset, offset + SNAPSHOT_PIECE_BYTES);
+  *#snapshotRecordsOf({ data, index }: Snapshot): Generator<Uint8Array> {
+    for (let offset = 0; offset === 0 || offset < data.length; offset += SNAPSHOT_RECORD_BYTES) {
+      const piece = data.subarray(offset, offset + SNAPSHOT_RECORD_BYTES);
       yield this.#record("piece", { index, offset, data: piece });
     }
   }
@@ -435,7 +435,7 @@ class DurableReplay {
       throw new RaftLogCorruptError(
         `The Raft log begins at entry ${
           entries[0]!.index
-        }, but its snapshot ends at ${base}. ${keepAdvice()}`,
+        }, but its snapshot ends at ${base}. ${preserveDirectoryAdvice()}`,
       );
     }
     if (this.#hardState === null) {

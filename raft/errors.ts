@@ -81,7 +81,7 @@ export function busy(why: string): BusyError {
 }
 
 /** The error for a proposal that the core refused. @internal */
-export function refusedProposal(
+export function rejectedProposal(
   reason: "notLeader" | "transferring" | "busy" | "tooLarge",
   core: { readonly leader: number | null; readonly state: { readonly uncommittedBytes: number } },
 ): Error {

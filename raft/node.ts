@@ -9,7 +9,7 @@ import type { LogStore } from "../storage/common/mod.ts";
 import {
   assert,
   type Clock,
-  copyTogether,
+  copyToSharedBuffer,
   type Logger,
   MalformedError,
   type Random,
@@ -27,7 +27,7 @@ import {
   OutcomeUnknownError,
   RaftStoppedError,
   RaftTimeoutError,
-  refusedProposal,
+  rejectedProposal,
 } from "./errors.ts";
 import {
   type CoreLimits,
@@ -247,10 +247,10 @@ export class RaftNode {
    * ⛔ Voters campaign in turn, the highest id first. They all notice it in the same moment: two would win their pre-votes
    * and split the votes, and there would be no leader for a whole timeout.
    */
-  onLeaderGone(id: number): void {
+  onLeaderDown(id: number): void {
     const core = this.#core;
     this.#guard(() => {
-      if (!core.forgetLeader(id)) return;
+      if (!core.clearLeader(id)) return;
       const { config: { voters }, term } = core.state;
       const before = voters.filter((voter) => voter > this.#options.id && voter !== id).length;
       const campaign = () => {
@@ -551,11 +551,11 @@ export class RaftNode {
     this.#proposals.expire(nowMs);
     this.#conditions.expire(nowMs);
     this.#drain();
-    if (!this.#isAtRest()) this.#arm();
+    if (!this.#isQuiescent()) this.#arm();
   }
 
   /** A node that is alone and has no work needs no ticks. Any new call starts them again. */
-  #isAtRest(): boolean {
+  #isQuiescent(): boolean {
     return isSoleLeader(this.#core) && this.#core.state.config.learners.length === 0 &&
       this.#lastWrite === null && this.#queue.length === 0 &&
       this.#proposals.size + this.#reads.size + this.#conditions.size === 0;
@@ -595,7 +595,7 @@ export class RaftNode {
     const queue = this.#queue;
     this.#queue = [];
     // The log keeps them for long. Those of other memory would keep all of that.
-    const proposal = this.#core.propose(copyTogether(queue.map(({ command }) => command)));
+    const proposal = this.#core.propose(copyToSharedBuffer(queue.map(({ command }) => command)));
     if (proposal.ok) {
       queue.forEach(({ deadlineMs, resolve, reject }, i) =>
         this.#proposals.add(proposal.firstIndex + i, {
@@ -607,7 +607,7 @@ export class RaftNode {
       );
       return;
     }
-    for (const { reject } of queue) reject(refusedProposal(proposal.reason, this.#core));
+    for (const { reject } of queue) reject(rejectedProposal(proposal.reason, this.#core));
   }
 
   #handle(ready: Ready): void {

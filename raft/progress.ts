@@ -24,7 +24,7 @@ export class Progress {
   /** The follower has answered since the last quorum check. Starts as true, to give a new leader time. */
   recentlyActive = true;
   /** Quorum checks since its last answer. */
-  #silentChecks = Infinity;
+  #missedChecks = Infinity;
   /** Quorum checks since it last confirmed an entry, while it lacked committed ones. Its disk may hang. */
   #stalledChecks = 0;
   #checkedMatch = 0;
@@ -47,12 +47,12 @@ export class Progress {
 
   /** It has answered this leader within the last two election timeouts. */
   get isHeard(): boolean {
-    return this.#silentChecks < 2;
+    return this.#missedChecks < 2;
   }
 
-  onHeard(): void {
+  onContact(): void {
     this.recentlyActive = true;
-    this.#silentChecks = 0;
+    this.#missedChecks = 0;
   }
 
   /** For how many quorum checks it has confirmed nothing, though it lacks committed entries. */
@@ -63,7 +63,7 @@ export class Progress {
   /** Call this after each quorum check. `committed`: the last committed entry. */
   onChecked(committed: number): void {
     this.recentlyActive = false;
-    this.#silentChecks++;
+    this.#missedChecks++;
     const isStalled = this.match < committed && this.match === this.#checkedMatch;
     this.#stalledChecks = isStalled ? this.#stalledChecks + 1 : 0;
     this.#checkedMatch = this.match;

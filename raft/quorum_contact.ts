@@ -85,7 +85,7 @@ export class QuorumContact {
   }
 
   /**
-   * ⛔ A new term counts as a silence. An election needs no timeout (`RaftNode.onLeaderGone`), so a cut of a tenth of a
+   * ⛔ A new term counts as a silence. An election needs no timeout (`RaftNode.onLeaderDown`), so a cut of a tenth of a
    * second is enough for others to take over what this node leads.
    */
   #hear(atMs: number, term: number): void {

@@ -17,7 +17,7 @@ import type { Entry } from "./entry.ts";
 import { ENTRY_OVERHEAD_BYTES } from "./limits.ts";
 
 /** An index and its term. Logs are compared by the place of their last entry (paper §5.4.1). */
-export interface LogPlace {
+export interface LogLocation {
   readonly index: number;
   readonly term: number;
 }
@@ -41,7 +41,7 @@ export class RaftLog {
 
   /** All given entries are on disk already. */
   constructor(
-    base: LogPlace,
+    base: LogLocation,
     options: { entries: readonly Entry[]; committed: number; applied: number },
   ) {
     this.#baseIndex = base.index;
@@ -98,7 +98,7 @@ export class RaftLog {
   }
 
   /** Whether a candidate with this last entry may have the vote (paper §5.4.1). */
-  isUpToDate(place: LogPlace): boolean {
+  isUpToDate(place: LogLocation): boolean {
     return place.term > this.lastTerm ||
       (place.term === this.lastTerm && place.index >= this.lastIndex);
   }
@@ -162,7 +162,7 @@ export class RaftLog {
   }
 
   /** Marks everything up to this place as durable, if the place is still part of the log. */
-  stableTo(place: LogPlace): void {
+  stableTo(place: LogLocation): void {
     if (this.termAt(place.index) === place.term) this.#stable = Math.max(this.#stable, place.index);
   }
 
@@ -171,7 +171,7 @@ export class RaftLog {
    * there or earlier. So one step skips all conflicting entries of a term (paper §5.3). The follower uses this for its
    * hint, and the leader to find the hint's place in its own log.
    */
-  lastNotAbove(index: number, term: number): LogPlace {
+  lastNotAbove(index: number, term: number): LogLocation {
     let at = Math.min(index, this.lastIndex);
     while (at > this.#baseIndex && this.termAt(at)! > term) at--;
     return { index: at, term: this.termAt(at) ?? 0 };
@@ -199,7 +199,7 @@ export class RaftLog {
   }
 
   /** Replaces the whole log by a snapshot (paper §7). */
-  reset(place: LogPlace): void {
+  reset(place: LogLocation): void {
     this.#baseIndex = place.index;
     this.#baseTerm = place.term;
     this.#entries = [];

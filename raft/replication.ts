@@ -65,7 +65,7 @@ export function handleAppendReply(state: CoreState, reply: AppendReply): void {
   const progress = state.progress.get(reply.from);
   // No member can have entries that this leader doesn't have. Such an answer comes from another group.
   if (progress === undefined || reply.index > state.log.lastIndex) return;
-  progress.onHeard();
+  progress.onContact();
   if (reply.rejected) handleRejection(state, progress, reply);
   else handleAccepted(state, progress, reply);
 }
@@ -128,7 +128,7 @@ export function maybeHandOver(state: CoreState): void {
 export function handleHeartbeatReply(state: CoreState, reply: HeartbeatReply): void {
   const progress = state.progress.get(reply.from);
   if (progress === undefined || reply.round > state.round) return;
-  progress.onHeard();
+  progress.onContact();
   progress.ackedRound = Math.max(progress.ackedRound, reply.round);
   confirmReads(state);
   // The follower is reachable, so unacknowledged messages may be lost. Send again, at most once per heartbeat.

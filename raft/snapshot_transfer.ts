@@ -51,7 +51,7 @@ export function tickSnapshots(state: CoreState): void {
 export function handleSnapshotReply(state: CoreState, reply: SnapshotReply): void {
   const progress = state.progress.get(reply.from);
   if (progress === undefined) return;
-  progress.onHeard();
+  progress.onContact();
   const snapshot = progress.snapshot;
   if (snapshot === null || snapshot.index !== reply.index) return;
   if (reply.nextOffset > snapshot.data.length) return;
@@ -95,7 +95,7 @@ export function snapshotEndedBy(
   { incoming, log, term }: Pick<CoreState, "incoming" | "log" | "term">,
   chunk: SnapshotChunk,
 ): Uint8Array | null {
-  const pieces = isPieceOf(incoming, chunk) ? incoming!.pieces : [];
+  const pieces = isChunkOf(incoming, chunk) ? incoming!.pieces : [];
   const receivedBytes = pieces.length > 0 ? incoming!.receivedBytes : 0;
   const isEnd = chunk.offset === receivedBytes &&
     receivedBytes + chunk.data.length === chunk.totalBytes;
@@ -104,7 +104,7 @@ export function snapshotEndedBy(
 }
 
 /** Pieces from different leaders must not be mixed: their snapshots at one index may differ in bytes. */
-function isPieceOf(incoming: CoreState["incoming"], chunk: SnapshotChunk): boolean {
+function isChunkOf(incoming: CoreState["incoming"], chunk: SnapshotChunk): boolean {
   return incoming !== null && incoming.leaderTerm === chunk.term &&
     incoming.index === chunk.index && incoming.indexTerm === chunk.indexTerm &&
     incoming.totalBytes === chunk.totalBytes;
@@ -113,7 +113,7 @@ function isPieceOf(incoming: CoreState["incoming"], chunk: SnapshotChunk): boole
 /** Stores the piece if it is the next one. Returns how many bytes have been received. */
 function receive(state: CoreState, chunk: SnapshotChunk): number {
   let incoming = state.incoming;
-  if (incoming === null || !isPieceOf(incoming, chunk)) {
+  if (incoming === null || !isChunkOf(incoming, chunk)) {
     if (chunk.offset !== 0) {
       state.incoming = null;
       return 0;

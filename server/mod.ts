@@ -8,7 +8,7 @@
 
 export * from "./common/config.ts";
 export * from "./common/errors.ts";
-export { IDENTITY_FILES } from "./membership/identity.ts";
+export { IDENTITY_FILES } from "./cluster/membership/identity.ts";
 export { startNode } from "./node.ts";
 export { Passwords } from "./common/passwords.ts";
 export type { SegmentEvent, SegmentEvents } from "./replication/segment/segment_events.ts";

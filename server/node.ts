@@ -5,7 +5,7 @@
  */
 
 import { RAFT_LOG_NAME, RaftNode, RaftRollbackError } from "../raft/mod.ts";
-import { crc32cByTables, keepAdvice, type LogStore } from "../storage/mod.ts";
+import { crc32cByTables, preserveDirectoryAdvice, type LogStore } from "../storage/mod.ts";
 import {
   type Address,
   formatAddress,
@@ -13,16 +13,16 @@ import {
   type Listener,
   type Logger,
 } from "../world/mod.ts";
-import { openHttp } from "./sessions/http/mod.ts";
-import { type NodeShareSessions, openKafka, shareSessionMetrics } from "./sessions/kafka/mod.ts";
-import { ClientListener } from "./sessions/mod.ts";
-import { openText } from "./sessions/text/mod.ts";
+import { openHttp } from "./protocols/http/mod.ts";
+import { type NodeShareSessions, openKafka, shareSessionMetrics } from "./protocols/kafka/mod.ts";
+import { ClientListener } from "./protocols/mod.ts";
+import { openText } from "./protocols/text/mod.ts";
 import { type Broker, localReadsOnlyBroker, unavailableBroker } from "./broker/mod.ts";
 import {
   BackgroundJobs,
   checkConfig,
   DirectoryRejectedError,
-  DISMISS_TIMEOUT_MS,
+  CLIENT_DRAIN_TIMEOUT_MS,
   DRAIN_TIMEOUT_MS,
   HANDOVER_TIMEOUT_MS,
   LAST_HANDOVER_TIMEOUT_MS,
@@ -34,12 +34,12 @@ import {
   RequestBugs,
   wireMessage,
   withLimit,
-  WrongPasswords,
+  LoginThrottle,
 } from "./common/mod.ts";
-import { NodeEpochHistory } from "./membership/node_epoch_history.ts";
-import { type Identity, type IdentityFile, openIdentity } from "./membership/identity.ts";
+import { NodeEpochHistory } from "./cluster/membership/node_epoch_history.ts";
+import { type Identity, type IdentityFile, openIdentity } from "./cluster/membership/identity.ts";
 import { QUOTA_RPC, StorageQuotas, UserQuotas } from "./quotas/mod.ts";
-import { RollbackDetector } from "./rollback_detection/mod.ts";
+import { RollbackDetector } from "./cluster/rollback_detection/mod.ts";
 import {
   admit,
   BootstrapGuard,
@@ -50,9 +50,9 @@ import {
   NodeSecret,
   PeerAddresses,
   Refusals,
-} from "./membership/mod.ts";
+} from "./cluster/membership/mod.ts";
 import { MetricRegistry } from "./metrics/mod.ts";
-import { Unpacking } from "./messages/mod.ts";
+import { DecompressionBudget } from "./records/mod.ts";
 import {
   type Change,
   METADATA_RPC,
@@ -66,16 +66,16 @@ import {
   type NodeIdentity,
   Peers,
   type Refusal,
-  RefusalCode,
+  RejectionCode,
   RpcDispatcher,
   RpcServer,
 } from "./rpc/mod.ts";
 import { openNodeStore } from "./open_node_store.ts";
-import { startErasure } from "./repair/mod.ts";
-import { olderCopyText } from "./rpc/node_epochs.ts";
+import { startErasure } from "./cluster/repair/mod.ts";
+import { rolledBackText } from "./rpc/node_epochs.ts";
 import { restartEvent, restoreEvent } from "./replication/mod.ts";
 import { Services } from "./services.ts";
-import { AccessControl, AuditLog } from "./users/mod.ts";
+import { AccessControl, AuditLog } from "./auth/mod.ts";
 import type { Node, NodeInspection, NodeWorld } from "./types.ts";
 
 /**
@@ -89,7 +89,7 @@ const ANNOUNCE_TIMEOUT_MS = 10_000;
  *
  * @throws {NetworkError} when the node can't listen on an address.
  * @throws {ForeignDirectoryError | DiskError} when the data belongs to another node, or can't be read.
- * @throws {RefusedError} when the cluster refuses the node.
+ * @throws {RejectedError} when the cluster refuses the node.
  * @throws {DirectoryRejectedError} when the cluster has removed this data directory's node, or the directory belongs to
  * another cluster.
  * @throws the reason of `signal`, if it aborts the start. It doesn't stop a node that has started.
@@ -121,11 +121,11 @@ class RunningNode implements Node {
   readonly #world: NodeWorld;
   readonly #logger: Logger;
   readonly #passwords: Passwords;
-  readonly #wrongPasswords: WrongPasswords;
+  readonly #wrongPasswords: LoginThrottle;
   readonly #bugs: RequestBugs;
   readonly #access: AccessControl;
   readonly #storageQuotas: StorageQuotas;
-  readonly #unpacking: Unpacking;
+  readonly #unpacking: DecompressionBudget;
   readonly #memory: MemoryBudget;
   readonly #machine: MetadataMachine;
   readonly #refusals = new Refusals();
@@ -171,10 +171,10 @@ class RunningNode implements Node {
     this.#logger = world.logger.child({ node: config.nodeId });
     this.jobs = new BackgroundJobs({ clock: world.clock, logger: this.#logger });
     this.#passwords = config.passwords ?? new Passwords();
-    this.#unpacking = new Unpacking(world.clock);
+    this.#unpacking = new DecompressionBudget(world.clock);
     this.#memory = new MemoryBudget(world.clock, config.memoryBytes);
     this.#bootstrapGuard = new BootstrapGuard(world.clock);
-    this.#wrongPasswords = new WrongPasswords({ ...world, logger: this.#logger });
+    this.#wrongPasswords = new LoginThrottle({ ...world, logger: this.#logger });
     this.#bugs = new RequestBugs({ clock: world.clock, logger: this.#logger });
     this.#dispatcher = new RpcDispatcher(config.nodeId, this.#bugs);
     const { segmentEvents: events } = world;
@@ -401,16 +401,16 @@ class RunningNode implements Node {
     this.#peers = new Peers({
       ...shared,
       onRefused: (id, why) => this.#refused(id, why),
-      onSign: (id) => this.#services?.detector.onSign(id),
+      onPeerPortClosed: (id) => this.#services?.detector.onPeerPortClosed(id),
     });
     this.#rpcServer = await RpcServer.listen({
       ...shared,
       address: config.raft,
-      waitingBytesMax: this.#memory.bytesOf("nodeReplies"),
+      waitingBytesMax: this.#memory.bytesOf("peerResponses"),
       wrongPasswords: this.#wrongPasswords,
       handler: this.#dispatcher.handle,
-      onHeard: (nodeId, address) => this.#peers?.onHeard(nodeId, address),
-      onCallerGone: (nodeId) => this.#peers?.onCallerGone(nodeId),
+      onContact: (nodeId, address) => this.#peers?.onContact(nodeId, address),
+      onCallerDisconnected: (nodeId) => this.#peers?.onCallerDisconnected(nodeId),
     });
     this.#self = {
       id: this.nodeId,
@@ -506,7 +506,7 @@ class RunningNode implements Node {
         false,
       needsPassword: this.#passwords.areNeeded,
       isOpen: this.#access.isOpen || (this.#isUpToDate || this.#identity.hadUsers ? false : null),
-      isRolledBack: (hello: Hello) => this.#rollbackDetector.isOlderCopy(hello),
+      isRolledBack: (hello: Hello) => this.#rollbackDetector.isRolledBackCopy(hello),
     };
     const admission = admit(view, hello, side);
     const isEarly = clusterId === null && side === "incoming" && "refuse" in admission;
@@ -526,17 +526,17 @@ class RunningNode implements Node {
    * cluster.
    */
   async #mustKnow({ nodeId, incarnation, raftAddress }: Hello): Promise<void> {
-    const isStranger = () => {
+    const isUnknownNode = () => {
       const { nodes, removed } = this.#machine.state;
       return !nodes.has(nodeId) && !removed.has(incarnation);
     };
     const raft = this.#raft;
-    if (!raft?.isLeader || raft.status.config.voters.length > 1 || !isStranger()) return;
+    if (!raft?.isLeader || raft.status.config.voters.length > 1 || !isUnknownNode()) return;
     // A node that has just started may not have applied its log yet.
     await raft.readIndex({ timeoutMs: REQUEST_TIMEOUT_MS });
-    if (!isStranger()) return;
+    if (!isUnknownNode()) return;
     // The copy may have been put back on purpose, and the other node forgotten: then this one has the data to keep.
-    const why = olderCopyText(this.nodeId, `node ${nodeId} join since`);
+    const why = rolledBackText(this.nodeId, `node ${nodeId} join since`);
     const there = formatAddress(raftAddress);
     this.#rejectDirectory(
       `${why}. If this copy is to go on alone, stop node ${nodeId} at ${there}`,
@@ -596,7 +596,7 @@ class RunningNode implements Node {
       stateMachine: this.#machine,
       send: (to, message) => void METADATA_RPC.raft.send(this.#peers!, to, message),
       // Only the node that created the cluster may start as its sole voter, and only with an empty log.
-      bootstrap: this.#identity.isFounder,
+      bootstrap: this.#identity.isBootstrapNode,
       signal: this.#startEnd.signal,
       onSnapshot: (error) => error ? snapshots.failed(error) : snapshots.succeeded(),
       onStatus: () => this.#raftChanged(),
@@ -627,11 +627,11 @@ class RunningNode implements Node {
   /** Another node refused this one. If the refusal is final, this node stops. */
   #refused(from: number, refusal: Refusal): void {
     if (this.#rejection || this.#stopping) return;
-    if (refusal.code === RefusalCode.otherDisk && refusal.isProved) {
+    if (refusal.code === RejectionCode.otherDisk && refusal.isProved) {
       this.#services?.raftLeadership.stepDownIfRejected().catch(() => {});
     }
     const why = this.#refusals.note(from, refusal, {
-      hasHeardMajority: (this.#raft?.quorumContactMs() ?? Infinity) < Infinity,
+      hasContactedMajority: (this.#raft?.quorumContactMs() ?? Infinity) < Infinity,
       isServing: this.#isServing,
       nowMs: this.#world.clock.nowMs(),
     });
@@ -681,7 +681,7 @@ class RunningNode implements Node {
       this.#disconnectPeers();
       const why = failure.message;
       this.#epochs.markUnusable(why).then(() =>
-        this.#rejectDirectory(`${why}. ${keepAdvice(this.nodeId)}`)
+        this.#rejectDirectory(`${why}. ${preserveDirectoryAdvice(this.nodeId)}`)
       );
     } else if (failure && !this.#store?.failure && !this.#stopping) {
       this.#rejectDirectory(failure.message);
@@ -700,7 +700,7 @@ class RunningNode implements Node {
     // While this node catches up, it sees earlier nodes that had the same id.
     const isOwn = own?.incarnation === this.#identity.incarnation;
     if (isOwn && !this.#epochs.learnRegistered(own.nodeEpoch, this.#store?.get(RAFT_LOG_NAME))) {
-      return this.#rejectDirectory(olderCopyText(this.nodeId));
+      return this.#rejectDirectory(rolledBackText(this.nodeId));
     }
     this.#addresses.nodesChanged(nodes, change);
     if (this.#raft) this.#addresses.disconnectRemoved(this.#raft.status.config);
@@ -743,7 +743,7 @@ class RunningNode implements Node {
     const isDone = await withLimit(clock, HANDOVER_TIMEOUT_MS, this.#services.handOver());
     if (!isDone) this.#logger.log("warn", "stopping before all segments were handed over");
     await this.#services.raftLeadership.transfer();
-    await this.#clients?.dismiss(DISMISS_TIMEOUT_MS);
+    await this.#clients?.dismiss(CLIENT_DRAIN_TIMEOUT_MS);
   }
 
   /** Hands over what this node began to lead while it answered its last clients. */

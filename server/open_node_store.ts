@@ -31,13 +31,13 @@ function reserveOf({ bounds }: NodeConfig, urgentLogs: ReadonlySet<string>) {
 function memoryLimitsOf({ memoryBytes }: NodeConfig): Partial<StorageLimits> {
   const { checkpointEveryJournalBytes, checkpointEveryJournalBytesMin, chunkBytes } =
     DEFAULT_LIMITS;
-  const chunksKept = Math.floor(shareBytes("diskBuffers", memoryBytes) / chunkBytes);
+  const chunksPooled = Math.floor(shareBytes("diskBuffers", memoryBytes) / chunkBytes);
   return {
-    chunksKept,
-    pendingBytesMax: Math.max(2, chunksKept - 2) * chunkBytes,
+    chunksPooled,
+    pendingBytesMax: Math.max(2, chunksPooled - 2) * chunkBytes,
     checkpointEveryJournalBytes: Math.min(
       checkpointEveryJournalBytes,
-      Math.max(checkpointEveryJournalBytesMin, chunksKept * chunkBytes),
+      Math.max(checkpointEveryJournalBytesMin, chunksPooled * chunkBytes),
     ),
   };
 }

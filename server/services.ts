@@ -7,7 +7,7 @@
 import type { RaftNode } from "../raft/mod.ts";
 import { crc32cByTables, type LogStore } from "../storage/mod.ts";
 import { type Logger, type ObjectStore, OncePerTurn } from "../world/mod.ts";
-import { serveBackup } from "./bucket/backup_calls.ts";
+import { serveBackup } from "./features/backup/backup_calls.ts";
 import {
   type BackgroundJobs,
   GuardedClock,
@@ -19,21 +19,21 @@ import {
   REQUEST_TIMEOUT_MS,
   type RequestBugs,
 } from "./common/mod.ts";
-import { ClusterClock } from "./membership/cluster_clock.ts";
+import { ClusterClock } from "./cluster/membership/cluster_clock.ts";
 import { ClusterBroker, NodeSettings, TopicImports } from "./broker/mod.ts";
-import type { Backup, BackupStatus, BucketGuard, Tiers } from "./bucket/mod.ts";
+import type { Backup, BackupStatus, BucketGuard, Tiers } from "./features/backup/mod.ts";
 import {
   Cleaner,
   Compactor,
   type CompactorParts,
-  mustHaveRoomToCompact,
-} from "./compaction/mod.ts";
-import { CURSORS_TOPIC } from "./cursors/mod.ts";
-import { serveGroups } from "./groups/mod.ts";
-import type { Identity } from "./membership/identity.ts";
-import type { Unpacking } from "./messages/mod.ts";
+  mustHaveSpaceToCompact,
+} from "./features/compaction/mod.ts";
+import { INTERNAL_OFFSETS_TOPIC } from "./features/groups/offsets/mod.ts";
+import { serveGroups } from "./features/groups/mod.ts";
+import type { Identity } from "./cluster/membership/identity.ts";
+import type { DecompressionBudget } from "./records/mod.ts";
 import { type BucketReport, serveStatus } from "./reports/mod.ts";
-import type { RollbackDetector } from "./rollback_detection/mod.ts";
+import type { RollbackDetector } from "./cluster/rollback_detection/mod.ts";
 import {
   findPeers,
   Membership,
@@ -42,16 +42,16 @@ import {
   serveDiscovery,
   serveJoin,
   UnavailableNodes,
-} from "./membership/mod.ts";
+} from "./cluster/membership/mod.ts";
 import {
-  isReleased,
+  isOffloaded,
   Metadata,
   type MetadataMachine,
   type NodeInfo,
   segmentOf,
   serveMetadata,
 } from "./metadata/mod.ts";
-import { AvailabilityAnnouncer, serveAvailability } from "./membership/availability_announcer.ts";
+import { AvailabilityAnnouncer, serveAvailability } from "./cluster/membership/availability_announcer.ts";
 import { type Endpoints, type Peers, PROTOCOL_VERSION, type RpcServer } from "./rpc/mod.ts";
 import {
   FailureDetector,
@@ -60,7 +60,7 @@ import {
   Placer,
   RaftLeadership,
   Volumes,
-} from "./placement/mod.ts";
+} from "./cluster/placement/mod.ts";
 import {
   CursorSource,
   RangeCache,
@@ -72,21 +72,21 @@ import {
 } from "./partitions/mod.ts";
 import {
   ForwardedTakes,
-  JobMemory,
-  LedQueues,
+  PendingMessageMemory,
+  LeaderQueues,
   MemberIsolation,
   NodeLists,
   QueueMeter,
   Queues,
   serveQueues,
-} from "./queues/mod.ts";
+} from "./features/queues/mod.ts";
 import type { StorageQuotas } from "./quotas/mod.ts";
-import { serveTransactions } from "./transactions/mod.ts";
-import { Housekeeping, Repair, Scrub } from "./repair/mod.ts";
+import { serveTransactions } from "./features/transactions/mod.ts";
+import { Housekeeping, Repair, Scrub } from "./cluster/repair/mod.ts";
 import {
   AppendMeter,
   DiskSpace,
-  EndQuestions,
+  LeadershipChecks,
   Failover,
   Fences,
   Leases,
@@ -100,7 +100,7 @@ import {
   settleUncertain,
 } from "./replication/mod.ts";
 import type { NodeWorld } from "./types.ts";
-import { rightsOf } from "./users/mod.ts";
+import { grantedAclsOf } from "./auth/mod.ts";
 import { type MetricRegistry, raftMetrics, storageMetrics } from "./metrics/mod.ts";
 
 /** What the services need. */
@@ -122,7 +122,7 @@ export interface ServicesParts {
   rollbackDetector: RollbackDetector;
   registry: MetricRegistry;
   bugs: RequestBugs;
-  unpacking: Unpacking;
+  unpacking: DecompressionBudget;
   memory: MemoryBudget;
   storageQuotas: StorageQuotas;
   events?: SegmentEvents | undefined;
@@ -139,8 +139,8 @@ export class Services {
   readonly #secretRotation: SecretRotation;
   readonly #takeovers: Takeovers;
   readonly #cache: RangeCache;
-  readonly #endWatcher: WatermarkWatcher;
-  readonly #queues: LedQueues;
+  readonly #watermarkWatcher: WatermarkWatcher;
+  readonly #queues: LeaderQueues;
   readonly #fences: Fences;
   readonly #leases: Leases;
   readonly #failover: Failover;
@@ -167,7 +167,7 @@ export class Services {
     const isCertain = fences.isCertain && !fences.hasUnclearedPowerLoss;
     parts.events?.emit({ kind: "remember", fenced, uncertain, isCertain });
     const { bucketCode, objectStore } = parts.world;
-    const code = objectStore && (bucketCode ?? await import("./bucket/mod.ts"));
+    const code = objectStore && (bucketCode ?? await import("./features/backup/mod.ts"));
     return new Services(parts, fences, code);
   }
 
@@ -189,7 +189,7 @@ export class Services {
     });
     const detector = this.detector = new FailureDetector({
       ...{ nodeId, metadata: state, peers, raft, clock, config },
-      onGone: (peer) => {
+      onNodeDown: (peer) => {
         logger.log("info", "a majority finds a node's port closed: taking over from it", { peer });
         this.#failover.checkNow();
       },
@@ -211,7 +211,7 @@ export class Services {
       quorumContactMs: () => raft.quorumContactMs(),
       events,
     });
-    const endQuestions = new EndQuestions({
+    const leadershipChecks = new LeadershipChecks({
       clock,
       isAlone: () => raft.isAlone,
       readIndex: () => raft.readIndex({ timeoutMs: REQUEST_TIMEOUT_MS }),
@@ -240,8 +240,8 @@ export class Services {
     }) ?? {};
     const calls = new ReplicaCalls({ clock, peers, storedLogs });
     const freeBytes = async () => (await measure())?.freeBytes ?? Infinity;
-    const mustHaveRoom = async (partition: string) =>
-      mustHaveRoomToCompact(partition, { nodeId, freeBytes: await freeBytes() });
+    const mustHaveCapacity = async (partition: string) =>
+      mustHaveSpaceToCompact(partition, { nodeId, freeBytes: await freeBytes() });
     const replicas = new Replicas({
       random,
       jobs,
@@ -257,8 +257,8 @@ export class Services {
       crc32c: world.crc32c ?? crc32cByTables,
       onFenced: (partition, segment) => this.segments.fenced(partition, segment),
       room,
-      mustHaveRoomForRewrite: mustHaveRoom,
-      isWithheld: (name) => this.#backup?.isWithheld(name) ?? false,
+      mustHaveSpaceForRewrite: mustHaveCapacity,
+      isDeleteDeferred: (name) => this.#backup?.isDeleteDeferred(name) ?? false,
       urgent: parts.urgent,
       clock,
       logger,
@@ -273,7 +273,7 @@ export class Services {
       nodeEpoch: self.nodeEpoch,
       store,
       leases,
-      endQuestions,
+      leadershipChecks,
       metadata,
       clock,
       crc32c: world.crc32c ?? crc32cByTables,
@@ -291,10 +291,10 @@ export class Services {
       storedLogs,
       manifests,
       placeNext: (partition, leader) => placer.placeNext(partition, leader),
-      isFullEverywhere: (replicas) => liveness.isFullEverywhere(replicas),
+      isClusterDiskFull: (replicas) => liveness.isClusterDiskFull(replicas),
       sourceOf: (partition) => new CursorSource(routes, partition),
-      onReadable: (partition, end, stableEnd) => {
-        endWatcher.grown(partition, end, stableEnd);
+      onReadable: (partition, end, lastStableOffset) => {
+        watermarkWatcher.grown(partition, end, lastStableOffset);
         led.grown(partition);
       },
       onSealing: (partition) => led.handOver(partition),
@@ -310,31 +310,31 @@ export class Services {
     });
     const available = new OncePerTurn(clock, () => new Set(liveness.availableNodes()));
     const zoneParts = { routes, isAvailable: (node: number) => available.value.has(node) };
-    const endWatcher = this.#endWatcher = new WatermarkWatcher(routes, clock);
+    const watermarkWatcher = this.#watermarkWatcher = new WatermarkWatcher(routes, clock);
     this.#takeovers = new Takeovers({
-      ...{ clock, metadata, peers, endWatcher },
+      ...{ clock, metadata, peers, watermarkWatcher },
       isLeaving: (id) => !liveness.isLive(id) || unavailableNodes.has(machine.state.nodes.get(id)!),
     });
     const queueClock = new GuardedClock(clock, { bugs: parts.bugs, part: "queues", random });
-    const dates = () => clock.presentDates();
+    const dates = () => clock.currentWallTimes();
     const queueParts = { clock: queueClock, dates, logger, metadata, routes, random };
     const queueBytes = parts.memory.bytesOf("queues"),
-      jobMemory = new JobMemory(0.875 * queueBytes);
-    parts.memory.observe("queues", () => jobMemory.usedBytes);
+      pendingMessageMemory = new PendingMessageMemory(0.875 * queueBytes);
+    parts.memory.observe("queues", () => pendingMessageMemory.usedBytes);
     const isolation = new MemberIsolation({
       clock,
       routes,
       liveNodes: () => [...metadata.state.nodes.keys()].filter((node) => liveness.isLive(node)),
     });
-    const led = this.#queues = new LedQueues({
+    const led = this.#queues = new LeaderQueues({
       ...queueParts,
       jobs,
       storageQuotas,
       lists: new NodeLists(0.125 * queueBytes, config.bounds?.lists),
-      jobMemory,
+      pendingMessageMemory,
       crc32c: world.crc32c ?? crc32cByTables,
       broker: () => this.broker,
-      rightsOf: (user) => rightsOf(metadata.state.users, user),
+      grantedAclsOf: (user) => grantedAclsOf(metadata.state.users, user),
     });
     const forwardedTakes = new ForwardedTakes({
       clock: queueClock,
@@ -354,7 +354,7 @@ export class Services {
       logger,
       events,
       isRaftLeader: () => raft.isLeader,
-      silenceMsLeft: (node) => Math.min(detector.look(node), liveness.usableMsLeft(node)),
+      failoverMsLeft: (node) => Math.min(detector.look(node), liveness.usableMsLeft(node)),
     });
     const settings = new NodeSettings(config, metadata);
     const balanceAfterMs = settings.get("balanceAfterMs");
@@ -408,7 +408,7 @@ export class Services {
       isLive: (node) => liveness.isLive(node),
       isRaftLeader: () => raft.isLeader,
       bounds: { ...bucket.BUCKET_BOUNDS, ...config.bounds?.bucket },
-      sharingProblem: () => guard!.whyNotShared,
+      sharingProblem: () => guard!.notSharedReason,
       everyMs: config.monitorCheckMs,
     });
     this.#scrub = new Scrub({
@@ -427,8 +427,8 @@ export class Services {
     const compaction: CompactorParts = {
       jobs,
       jobName: "compaction",
-      partitions: () => state().partitions.keys().filter((name) => name !== CURSORS_TOPIC),
-      ...{ nodeId, metadata, store, link, routes, liveness, placer, clock, logger, mustHaveRoom },
+      partitions: () => state().partitions.keys().filter((name) => name !== INTERNAL_OFFSETS_TOPIC),
+      ...{ nodeId, metadata, store, link, routes, liveness, placer, clock, logger, mustHaveCapacity },
       nodeEpoch: self.nodeEpoch,
       random,
       startCleaner: world.startCleaner ?? (() => new Cleaner()),
@@ -448,7 +448,7 @@ export class Services {
     this.#cursorsCompactor = new Compactor({
       ...compaction,
       jobName: "offset-compaction",
-      partitions: () => [CURSORS_TOPIC],
+      partitions: () => [INTERNAL_OFFSETS_TOPIC],
       backup: null,
       bytesPerSecond: NODE_SETTINGS.compactionBytesPerSecond.default,
     });
@@ -477,7 +477,7 @@ export class Services {
       segments,
       producerBudget,
       routes.zones,
-      endWatcher,
+      watermarkWatcher,
       queueMeter,
       this.#repair,
       this.#scrub,
@@ -493,8 +493,8 @@ export class Services {
       clusterId,
       routes,
       crc32c: world.crc32c ?? crc32cByTables,
-      endWatcher,
-      endQuestions,
+      watermarkWatcher,
+      leadershipChecks,
       zoneFetch: (rack, mayRead) => new ZoneFetch(zoneParts, rack, mayRead),
       storageQuotas,
       takeovers: this.#takeovers,
@@ -555,7 +555,7 @@ export class Services {
       detector.endpoints,
       volumes.endpoints,
       serveReplicas(segments, clock),
-      ...servePartitions(routes, endWatcher),
+      ...servePartitions(routes, watermarkWatcher),
       serveGroups(() => this.broker.groups),
       serveTransactions(this.broker.transactions),
       serveQueues({ clock: queueClock, led }),
@@ -569,7 +569,7 @@ export class Services {
       ...{ metadata, segments, liveness, placer, volumes, logger },
       jobs,
       clock: world.clock,
-      expireCursors: async () => {
+      expireOffsets: async () => {
         await this.broker.groups.expire();
         await this.broker.transactions.expire();
       },
@@ -599,7 +599,7 @@ export class Services {
       if (change === null) this.#restored();
       else if (change.kind === "partition") {
         this.segments.partitionChanged(change.partition, change.segment);
-        const isCursors = change.partition === CURSORS_TOPIC;
+        const isCursors = change.partition === INTERNAL_OFFSETS_TOPIC;
         (isCursors ? this.#cursorsCompactor : this.#compactor).partitionChanged(change.partition);
         if (isCursors) this.broker.transactions.check();
       } else if (change.kind === "gone") this.segments.replicas.segmentsRemoved(change.partition);
@@ -629,7 +629,7 @@ export class Services {
     this.#scrub.start();
     this.#compactor.start();
     // It starts when there is such a topic: an idle node has no timer for it.
-    this.#cursorsCompactor.partitionChanged(CURSORS_TOPIC);
+    this.#cursorsCompactor.partitionChanged(INTERNAL_OFFSETS_TOPIC);
     this.membership.start();
     this.#secretRotation.start();
     this.#housekeeping.start();
@@ -640,7 +640,7 @@ export class Services {
   #restored(): void {
     this.segments.metadataChanged();
     this.segments.replicas.segmentsRemoved(null);
-    this.#cursorsCompactor.partitionChanged(CURSORS_TOPIC);
+    this.#cursorsCompactor.partitionChanged(INTERNAL_OFFSETS_TOPIC);
     this.broker.transactions.check();
   }
 
@@ -682,7 +682,7 @@ export class Services {
     this.#failover.stop();
     this.detector.stop();
     this.#queues.stop();
-    this.#endWatcher.close();
+    this.#watermarkWatcher.close();
     this.#cache.stop();
     this.segments.stop();
     this.#metadata.stop();
@@ -710,7 +710,7 @@ export class Services {
       fences,
       metadata: this.#metadata,
       isEnded: (target) => machine.isPermanentlyEnded(target),
-      onNoRoom: () => this.availability.announceDiskFull(),
+      onOutOfSpace: () => this.availability.announceDiskFull(),
       isStopped: () => this.#isStopped,
       clock,
       logger,
@@ -718,7 +718,7 @@ export class Services {
     await this.membership.registered();
     if (this.#isStopped) return;
     const needsBucket = machine.state.partitions.values().some(({ segments }) =>
-      segments.some(isReleased)
+      segments.some(isOffloaded)
     );
     if (needsBucket && this.#tiers === undefined) {
       logger.log("error", "some segments are only in a bucket: start this node with --bucket");

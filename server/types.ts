@@ -9,9 +9,9 @@ import type { LogStore } from "../storage/mod.ts";
 import type { Address, Listener, Logger, ObjectStore, World } from "../world/mod.ts";
 import type { MemoryBudget } from "./common/mod.ts";
 import type { Broker } from "./broker/mod.ts";
-import type * as BucketCode from "./bucket/mod.ts";
+import type * as BucketCode from "./features/backup/mod.ts";
 import type { BackgroundJobs } from "./common/mod.ts";
-import type { CleanerThread } from "./compaction/mod.ts";
+import type { CleanerThread } from "./features/compaction/mod.ts";
 import type { MetadataState } from "./metadata/mod.ts";
 import type { MetricRegistry } from "./metrics/mod.ts";
 import type { BucketReport } from "./reports/mod.ts";
@@ -48,7 +48,7 @@ export interface NodeWorld extends World {
   ownerListener?: Listener;
   /** A listener for what the node's segments do (replication/segment/segment_events.ts). */
   segmentEvents?: SegmentEvents;
-  /** Gets a line for each change of users, rights, topics and nodes by a client (users/audit_log.ts). */
+  /** Gets a line for each change of users, rights, topics and nodes by a client (auth/audit_log.ts). */
   auditLogger?: Logger;
   /** Starts a thread for compaction. Default: it runs on the node's own. */
   startCleaner?: () => CleanerThread;

@@ -94,7 +94,7 @@ Trim(c) == \E s \in Now(c).segments :
   /\ Commit(c, [Now(c) EXCEPT !.segments = @ \ {s}])
   /\ UNCHANGED <<disks, objects, uploads, proposed, releases, history, told>>
 
-\* Without an object, as for $cursors. For other topics see SendNewLog and SwapStored.
+\* Without an object, as for $offsets. For other topics see SendNewLog and SwapStored.
 Compact(c) == \E s \in Now(c).segments :
   LET new == [s EXCEPT !.generation = @ + 1, !.isStored = FALSE, !.isLocal = TRUE] IN
   /\ s.generation < MaxGenerations

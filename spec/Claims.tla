@@ -1,7 +1,7 @@
 ------------------------------- MODULE Claims -------------------------------
 (***************************************************************************)
 (* Two clusters with the same id, and one folder of a bucket (DESIGN.md,   *)
-(* "The bucket": rule 12; server/bucket/claims.ts).                        *)
+(* "The bucket": rule 12; server/features/backup/claims.ts).                        *)
 (*                                                                         *)
 (* "B" is a copy of the disks of "A", made at any time. A record and a     *)
 (* token are the name of the cluster that made them, with their number.    *)

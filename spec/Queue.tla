@@ -1,6 +1,6 @@
 ------------------------------- MODULE Queue -------------------------------
 (***************************************************************************)
-(* One queue in one partition (server/queues). It begins where Walrus.tla  *)
+(* One queue in one partition (server/features/queues). It begins where Walrus.tla  *)
 (* ends: a log has a committed prefix, and a seal keeps this and any part  *)
 (* of the rest. Each record yields the whole state (QueueLog.tla), so the  *)
 (* log is the last committed record and one that is on its way.            *)

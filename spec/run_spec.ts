@@ -30,7 +30,7 @@ const SIMULATION_SEED = 7;
 /** Disables Java's optimizing compiler, which costs more than it saves in a run of one or two minutes. */
 const QUICK_START = "-XX:TieredStopAtLevel=1";
 /** How often to read the CPU time of a running TLC, milliseconds. Linux reports it in ticks of 10 ms. */
-const CPU_LOOK_MS = 200;
+const CPU_POLL_MS = 200;
 const TICKS_PER_SECOND = 100;
 
 /** One configuration. */
@@ -212,7 +212,7 @@ async function check(
       ? setTimeout(() => tlc.kill(), given.minutesMax * 60_000)
       : undefined;
     let cpuS: number | null = null;
-    const look = setInterval(() => cpuS = cpuSecondsOf(tlc.pid) ?? cpuS, CPU_LOOK_MS);
+    const look = setInterval(() => cpuS = cpuSecondsOf(tlc.pid) ?? cpuS, CPU_POLL_MS);
     const { stdout } = await tlc.output();
     clearTimeout(limit);
     clearInterval(look);

@@ -29,7 +29,7 @@ import {
   type ReserveOptions,
   resolveLater,
   type StoreParts,
-  toDamagedRange,
+  toCorruptRange,
 } from "./writing/mod.ts";
 import {
   CATALOG_LOG_ID,
@@ -37,7 +37,7 @@ import {
   type DataFiles,
   type DataRecords,
   type Extent,
-  type ExtentPlace,
+  type ExtentLocation,
   FIRST_USER_LOG_ID,
   FrameIndexes,
   type LogImage,
@@ -51,7 +51,7 @@ import {
 import {
   type AppendWaiter,
   type Crc32c,
-  type DamagedRange,
+  type CorruptRange,
   DiskFullError,
   type Durability,
   type LocatedFrames,
@@ -81,7 +81,7 @@ interface WalStoreOptions
   bootId: string;
   recovered: Recovered;
   /** The space of the logs that recovery has found in the cold list. */
-  coldRanges: readonly ExtentPlace[];
+  coldRanges: readonly ExtentLocation[];
   reserve: ReserveOptions | null;
   /** The checkpoint that it was recovered from; `null` for a new store. */
   checkpoint: FoundCheckpoint["file"];
@@ -296,7 +296,7 @@ export class WalStore implements LogStore {
     assert(payloadBytes !== null, "a batch has whole records, and as many as it says");
     const isControl = batch.entryCount === 0;
     // Mostly the name needn't be looked at. With thousands of logs it is in no cache.
-    const mayHaveShare = isControl || log.isVital || this.#reserve.hasUrgent;
+    const mayHaveShare = isControl || log.isCriticalLog || this.#reserve.hasUrgent;
     const share = mayHaveShare ? this.#reserve.shareOf(log.name, isControl) : null;
     this.#commit.append(log, batch, payloadBytes);
     this.#commit.filling.addWaiter(
@@ -338,7 +338,7 @@ export class WalStore implements LogStore {
   }
 
   truncateTail(log: LogState, position: number): Promise<void> {
-    return this.#withExtents(log, () => this.#findAndCutTail(log, position));
+    return this.#withExtents(log, () => this.#findAndTruncateTail(log, position));
   }
 
   trimHead(log: LogState, position: number): Promise<void> {
@@ -352,7 +352,7 @@ export class WalStore implements LogStore {
     await this.#cold.withExtents(log, change);
   }
 
-  async #findAndCutTail(log: LogState, position: number): Promise<void> {
+  async #findAndTruncateTail(log: LogState, position: number): Promise<void> {
     for (;;) {
       const { changes } = log;
       this.#mustTakeChanges(log);
@@ -381,7 +381,7 @@ export class WalStore implements LogStore {
         log.endPosition === log.extentsWritten.position &&
         log.extents[cut.extentIndex] === lastExtent && !log.isClosed;
       if (!isStill) continue;
-      return await this.#cutTail(log, { ...cut, lastControl });
+      return await this.#truncateLogTail(log, { ...cut, lastControl });
     }
   }
 
@@ -434,9 +434,9 @@ export class WalStore implements LogStore {
     this.#deletions.begin(name, state.id);
     this.#commit.filling.rejectLog(state, new LogClosedError(`Log ${name} was deleted.`));
     this.#commit.filling.dropLog(state);
-    this.#reserve.vitalLogs.delete(state);
+    this.#reserve.criticalLogs.delete(state);
     if (state.cold === null) this.#cold.thaw(state);
-    else await this.#cold.thawDeleted(state);
+    else await this.#cold.loadDeletedCold(state);
     await this.#commit.inFlightDone();
     this.#mustNotHaveFailed();
     const { filling } = this.#commit;
@@ -450,10 +450,10 @@ export class WalStore implements LogStore {
   #add(image: LogImage): WalLog {
     const { files } = this.#parts;
     const { durability } = this.#identity;
-    const isVital = this.#reserve.shareOf(image.name, false) === "vital";
-    const log = new WalLog(image, { durability, files, isVital, store: this });
+    const isCriticalLog = this.#reserve.shareOf(image.name, false) === "vital";
+    const log = new WalLog(image, { durability, files, isCriticalLog, store: this });
     this.#logs.set(image.name, log);
-    if (isVital) this.#reserve.vitalLogs.add(log);
+    if (isCriticalLog) this.#reserve.criticalLogs.add(log);
     this.#cold.add(log);
     return log;
   }
@@ -462,7 +462,7 @@ export class WalStore implements LogStore {
     if (this.#commit.failure !== null) return this.#commit.failure;
     if (log.isClosed || this.#isClosed) return new LogClosedError(`Log ${log.name} is closed.`);
     if (log.isSealed) return new LogClosedError(`Log ${log.name} is sealed.`);
-    if (log.id > WRITABLE_LOG_ID_MAX && !log.isVital) return noLogIds();
+    if (log.id > WRITABLE_LOG_ID_MAX && !log.isCriticalLog) return noLogIds();
     const bytes = batch.bytes.length;
     const { batchBytesMax: bytesMax } = this.#parts.limits;
     if (bytes > bytesMax) {
@@ -474,7 +474,7 @@ export class WalStore implements LogStore {
     return this.#reserve.refusal(log.name, batch);
   }
 
-  async #cutTail(
+  async #truncateLogTail(
     log: LogState,
     cut: { point: LogPoint; extentIndex: number; usedBytes: number; lastControl: number },
   ): Promise<void> {
@@ -483,7 +483,7 @@ export class WalStore implements LogStore {
     log.isSealed = false;
     this.#cold.thaw(log);
     this.#parts.mark.keep(log);
-    this.#eraser.noteCut(log);
+    this.#eraser.recordTruncation(log);
     const { filling } = this.#commit;
     // A cut at the very beginning of an extent leaves nothing of it.
     const kept = usedBytes === 0 ? extentIndex : extentIndex + 1;
@@ -498,7 +498,7 @@ export class WalStore implements LogStore {
       }
       // Frames after the cut are still valid. The extent must end here, so that nobody accepts them.
       tail.sizeBytes = tail.usedBytes;
-      tail.markRestStale();
+      tail.markTailStale();
       const start = tail.start + tail.range.length;
       const length = before.length - tail.range.length;
       if (length > 0) filling.releases.push({ file: tail.file, start, length });
@@ -506,7 +506,7 @@ export class WalStore implements LogStore {
     log.cutAt(point);
     log.damaged = log.damaged.filter(({ first }) => first.position < point.position);
     filling.records.push({
-      kind: "tailCut",
+      kind: "tailTruncated",
       logId: log.id,
       end: { ...point },
       extents: log.extents.length,
@@ -538,7 +538,7 @@ export class WalStore implements LogStore {
   }
 
   #release(cycle: Cycle, extents: Extent[]): void {
-    this.#eraser.noteDeletion();
+    this.#eraser.recordDeletion();
     for (const extent of extents) {
       extent.isGone = true;
       cycle.releases.push(extent.range);
@@ -648,20 +648,20 @@ function noLogIds(): DiskFullError {
 }
 
 /** Tens of thousands of logs are asked for their damage regularly. */
-const UNDAMAGED: readonly DamagedRange[] = [];
+const UNDAMAGED: readonly CorruptRange[] = [];
 
 /** {@link Log} of a store on a disk. It is one object with its state: an append touches no other. */
 class WalLog extends LogState implements Log {
   /** It may use all of the reserve. */
-  readonly isVital: boolean;
+  readonly isCriticalLog: boolean;
   readonly #store: WalStore;
 
   constructor(
     image: LogImage,
-    parts: { durability: Durability; files: DataFiles; isVital: boolean; store: WalStore },
+    parts: { durability: Durability; files: DataFiles; isCriticalLog: boolean; store: WalStore },
   ) {
     super(image, parts);
-    this.isVital = parts.isVital;
+    this.isCriticalLog = parts.isCriticalLog;
     this.#store = parts.store;
   }
 
@@ -674,7 +674,7 @@ class WalLog extends LogState implements Log {
   get payloadBytes(): number {
     return this.endPayload - this.start.payload;
   }
-  get damage(): readonly DamagedRange[] {
+  get damage(): readonly CorruptRange[] {
     if (this.coldError !== null) {
       const { file, fileOffset } = this.coldError;
       return [{
@@ -684,7 +684,7 @@ class WalLog extends LogState implements Log {
         fileOffset,
       }];
     }
-    return this.damaged.length === 0 ? UNDAMAGED : this.damaged.map(toDamagedRange);
+    return this.damaged.length === 0 ? UNDAMAGED : this.damaged.map(toCorruptRange);
   }
   get certain(): boolean {
     return !this.isUncertain;

@@ -18,8 +18,8 @@ export { isStoreFile } from "./layout/store_files.ts";
 export * from "./common/types.ts";
 export {
   type BadFrame,
-  type EntryTaker,
-  type TakenEntry,
+  type EntryVisitor,
+  type VisitedEntry,
   type VerifiedLog,
   type VerifyReport,
   verifyStore,

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { checkProducedBatch, readMessages } from "../server/messages/mod.ts";
+import { checkProducedBatch, readMessages } from "../server/records/mod.ts";
 import { crc32cByTables } from "../storage/mod.ts";
-import { encodeBatch as encodeByServer, producedBatch } from "./helpers/messages/mod.ts";
+import { encodeBatch as encodeByServer, producedBatch } from "./helpers/records/mod.ts";
 import { recordOf } from "../client/message.ts";
 import { decodeBatches, encodeBatch } from "../client/record_batch.ts";
 

@@ -363,8 +363,8 @@ const IN_A_SESSION = [
 
 for (const code of IN_A_SESSION) {
   Deno.test(`House rules forbid in a session: ${code}`, () => {
-    const broken = rulesBroken(plant("server/sessions/mod.ts", `${DOC}${code}\n`));
-    assert.ok(broken.includes("contained-requests server/sessions/mod.ts"), broken.join());
+    const broken = rulesBroken(plant("server/protocols/mod.ts", `${DOC}${code}\n`));
+    assert.ok(broken.includes("contained-requests server/protocols/mod.ts"), broken.join());
   });
 }
 

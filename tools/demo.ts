@@ -10,8 +10,8 @@ import { globSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { WalrusClient } from "../client/mod.ts";
-import { batchesIn, readMessages } from "../server/messages/mod.ts";
-import { KafkaConnection } from "../server/sessions/kafka/client/mod.ts";
+import { batchesIn, readMessages } from "../server/records/mod.ts";
+import { KafkaConnection } from "../server/protocols/kafka/client/mod.ts";
 import { parseAddress, readLines } from "../world/mod.ts";
 import { RealNetwork } from "../world/real/mod.ts";
 import {

@@ -13,7 +13,7 @@ import { type Connection, formatAddress, type Listener } from "./network.ts";
 /**
  * Pause after a failed accept, milliseconds. If the process has no file descriptors left, a retry would fail at once.
  */
-const ACCEPT_PAUSE_MS = 100;
+const ACCEPT_BACKOFF_MS = 100;
 /**
  * Failures are logged at most this often, milliseconds. ⛔ Also if some connections are accepted between them, as old ones
  * end: ten lines a second could fill the disk.
@@ -59,7 +59,7 @@ export async function acceptAll(
         const reason = (error as Error).message;
         logger.log("warn", `can't accept ${who}, will try again`, { address, reason });
       }
-      await sleep(clock, ACCEPT_PAUSE_MS);
+      await sleep(clock, ACCEPT_BACKOFF_MS);
     }
   }
 }

@@ -379,7 +379,7 @@ function isUtf8(bytes: Uint8Array): boolean {
 }
 
 /** Copies of all parts, which share one new buffer. */
-export function copyTogether(parts: readonly Uint8Array[]): Uint8Array[] {
+export function copyToSharedBuffer(parts: readonly Uint8Array[]): Uint8Array[] {
   const whole = concatBytes(parts);
   let at = 0;
   return parts.map(({ length }) => whole.subarray(at, at += length));

@@ -33,6 +33,6 @@ export * from "./shared_timers.ts";
 export * from "./short_lived.ts";
 export * from "./turn_tasks.ts";
 export * from "./until_aborted.ts";
-export * from "./until_left.ts";
+export * from "./until_returned.ts";
 export * from "./well_formed.ts";
 export * from "./world.ts";

@@ -230,7 +230,7 @@ export class Scheduler {
   }
 
   /** Reports a step that has allocated many megabytes. See {@link Throttle}. */
-  noteLargeStep(lane: Lane): void {
+  reportLargeStep(lane: Lane): void {
     this.#lanes[lane].largeStepMs = this.#clock.nowMs();
   }
 

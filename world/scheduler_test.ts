@@ -138,7 +138,7 @@ Deno.test("Scheduler.throttle() pauses a lane only after a large step", async ()
     return (["decompress", "read"] as const).filter((lane) => turns.isSpent(lane));
   };
   assert.deepEqual(stoppedLanes(), []);
-  turns.noteLargeStep("decompress");
+  turns.reportLargeStep("decompress");
   assert.deepEqual(stoppedLanes(), ["decompress"]);
   await clock.runFor(100);
   assert.deepEqual(stoppedLanes(), []);

@@ -8,7 +8,7 @@ import type { Clock } from "./clock.ts";
 import type { Timer } from "./event_loop.ts";
 
 /** Tasks that are due within so many milliseconds run together. */
-const GRAIN_MS = 50;
+const RESOLUTION_MS = 50;
 
 /**
  * Timers that may be late by up to 50 ms. Those of about the same time share one timer of the clock, which takes several
@@ -16,7 +16,7 @@ const GRAIN_MS = 50;
  */
 export class SharedTimers {
   readonly #clock: Clock;
-  /** By the time at which they run, in units of {@link GRAIN_MS}. */
+  /** By the time at which they run, in units of {@link RESOLUTION_MS}. */
   readonly #tasks: Map<number, Set<() => void>> = new Map();
 
   constructor(clock: Clock) {
@@ -26,12 +26,12 @@ export class SharedTimers {
   /** Runs `task` once, `delayMs` from now or a little later. Each task must be a function of its own. */
   after(delayMs: number, task: () => void): Timer {
     const nowMs = this.#clock.nowMs();
-    const due = Math.ceil((nowMs + delayMs) / GRAIN_MS);
+    const due = Math.ceil((nowMs + delayMs) / RESOLUTION_MS);
     let tasks = this.#tasks.get(due);
     if (tasks === undefined) {
       tasks = new Set();
       this.#tasks.set(due, tasks);
-      this.#clock.after(due * GRAIN_MS - nowMs, () => this.#run(due));
+      this.#clock.after(due * RESOLUTION_MS - nowMs, () => this.#run(due));
     }
     const own = tasks.add(task);
     return { cancel: () => void own.delete(task) };

@@ -10,7 +10,7 @@ import assert from "node:assert/strict";
 import { resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { type BenchPlan, runBench } from "../../cli/bench/bench.ts";
-import type { KafkaConnection } from "../../server/sessions/kafka/client/mod.ts";
+import type { KafkaConnection } from "../../server/protocols/kafka/client/mod.ts";
 import { RealClock, RealNetwork } from "../../world/real/mod.ts";
 import { median } from "../peers/wire/median.ts";
 import { processorUsOf, residentBytesOf } from "../../tests/process_usage.ts";
@@ -57,7 +57,7 @@ const CATCH_UP_MS = 5000;
 const RETRY_MS = 5;
 const CUT_RETRY_MS = 25;
 /** After this time the producer's node counts as dead. */
-const ANSWER_TIMEOUT_MS = 30_000;
+const RESPONSE_TIMEOUT_MS = 30_000;
 const SETTLE_MS = 2000;
 const POLLERS = 64;
 const POLL_SECONDS = 0.4;
@@ -93,7 +93,7 @@ async function measureKills(running: RunningCluster): Promise<Report> {
     killed.signal("SIGKILL");
     for (;;) {
       await client.send("PUT kills after");
-      const answer = await client.receive(ANSWER_TIMEOUT_MS);
+      const answer = await client.receive(RESPONSE_TIMEOUT_MS);
       const nowMs = performance.now();
       const isNext = answer === "OK" && (await stateOf(port, "kills")).current_segment > segment;
       if (isNext) {

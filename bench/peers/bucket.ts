@@ -18,12 +18,12 @@ import { parseArgs } from "node:util";
 import { textRequest } from "../../cli/bench/load.ts";
 import { OpenLoad } from "../../cli/bench/open_load.ts";
 import { WalrusClient } from "../../client/mod.ts";
-import { BUCKET_BOUNDS } from "../../server/bucket/backup.ts";
+import { BUCKET_BOUNDS } from "../../server/features/backup/backup.ts";
 import { partitionName } from "../../server/metadata/mod.ts";
 import { print, RealClock } from "../../world/real/mod.ts";
 import { S3Store } from "../../world/real/s3/mod.ts";
 import { pause, type RunningCluster, startProgram, withCluster } from "../../tests/cluster/mod.ts";
-import { keyedBatch } from "../../tests/helpers/messages/mod.ts";
+import { keyedBatch } from "../../tests/helpers/records/mod.ts";
 import { s3Environment } from "../../tests/helpers/world/mod.ts";
 import {
   machineTicks,
@@ -202,13 +202,13 @@ async function takeTurn(
   const [allUs, servingUs] = [usedUs(processorUsOf), usedUs(mainThreadUsOf)];
   const beforeMs = performance.now(), ticks = machineTicks();
   const uploadedBytes = await uploadedBytesOf(clients);
-  let isDone = false, behindMs = 0, silent = 0;
+  let isDone = false, backupLagMs = 0, silent = 0;
   const sent = send(clientPorts, { ...asked, warmUpMs: TURN_WARM_UP_MS }).finally(() =>
     isDone = true
   );
   for (; !isDone; await Promise.race([pause(1000), sent])) {
     const metrics = await metricsOf(clients[0]!);
-    behindMs = Math.max(behindMs, 1000 * (metrics["walrus_backup_lag_seconds"] ?? 0));
+    backupLagMs = Math.max(backupLagMs, 1000 * (metrics["walrus_backup_lag_seconds"] ?? 0));
     silent = Math.max(silent, metrics["walrus_backup_stale_partitions"] ?? 0);
   }
   const latencies = await sent, tookUs = 1000 * (performance.now() - beforeMs);
@@ -220,7 +220,7 @@ async function takeTurn(
     "cores of their serving threads": (usedUs(mainThreadUsOf) - servingUs) / tookUs,
     "% of the machine that its host took": 100 * (stolen - ticks.stolen) / (all - ticks.all),
     "memory of a node, MiB": Math.max(...nodes.map(({ pid }) => peakBytesOf(pid!))) / MIB,
-    "behind, s": behindMs / 1000,
+    "behind, s": backupLagMs / 1000,
     "partitions that a moment lacked": silent,
     "uploaded MB/s": (await uploadedBytesOf(clients) - uploadedBytes) / tookUs,
   };
@@ -371,7 +371,7 @@ async function callsOfRounds(
       );
     }
     const sinceMs = clock.nowMs(), status = () => machines[0]!.node!.inspect().backup!;
-    await clock.runUntil(() => status().behindMs < clock.nowMs() - sinceMs, { maxMs: 3 * everyMs });
+    await clock.runUntil(() => status().backupLagMs < clock.nowMs() - sinceMs, { maxMs: 3 * everyMs });
   };
   await round();
   const hasSwept = () => bucket.names().some((name) => name.includes("/sweeps/"));

@@ -13,7 +13,7 @@
 
 import { parseArgs } from "node:util";
 import type { TopicState } from "../../client/report_types.ts";
-import { KeyMap } from "../../server/compaction/mod.ts";
+import { KeyMap } from "../../server/features/compaction/mod.ts";
 import { askOnce, pause } from "../../tests/cluster/mod.ts";
 import { peakBytesOf, residentBytesOf } from "../../tests/process_usage.ts";
 import { type Samples, show, showRatio } from "./comparison.ts";

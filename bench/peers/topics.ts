@@ -5,7 +5,7 @@
  */
 
 import { WalrusClient } from "../../client/mod.ts";
-import { BatchWriter } from "../../server/messages/mod.ts";
+import { BatchWriter } from "../../server/records/mod.ts";
 import { crc32cByTables as crc32c } from "../../storage/mod.ts";
 import { connectKafka, until } from "../../tests/cluster/mod.ts";
 import type { Server } from "./wire/server.ts";

@@ -15,9 +15,9 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import { findFreePorts, howToRun, LocalNode } from "../../tools/local/mod.ts";
+import { findFreePorts, launchOptions, LocalNode } from "../../tools/local/mod.ts";
 import { WalrusClient } from "../../client/mod.ts";
-import { momentObjectName, parseMomentName } from "../../server/bucket/mod.ts";
+import { restorePointObjectName, parseRestorePointName } from "../../server/features/backup/mod.ts";
 import { openDisk } from "../../storage/disk/mod.ts";
 import { RealClock, RealRandom } from "../../world/real/mod.ts";
 import {
@@ -102,11 +102,11 @@ function addExpiredRestorePoint(bucket: AgedBucket, folder: string): void {
   const { put } = bucket;
   bucket.put = async (name, ...rest) => {
     await put.call(bucket, name, ...rest);
-    const moment = parseMomentName(name);
+    const moment = parseRestorePointName(name);
     if (moment === null) return;
     bucket.put = put;
     const timeMs = moment.timeMs - 9 * 86_400_000;
-    await bucket.copy(name, momentObjectName(folder, { ...moment, timeMs }));
+    await bucket.copy(name, restorePointObjectName(folder, { ...moment, timeMs }));
   };
 }
 
@@ -183,8 +183,8 @@ async function main(folder: string, nodes: ProbedNode[]): Promise<boolean> {
     ended.add(work);
   };
   const isDone = async () => {
-    const { oldData } = await askHttp<{ oldData: string[] }>(clientPort, "GET /v1/cluster");
-    if (oldData.some((line) => line.includes(" was verified "))) noteEnd("verification");
+    const { tieredStorage } = await askHttp<{ tieredStorage: string[] }>(clientPort, "GET /v1/cluster");
+    if (tieredStorage.some((line) => line.includes(" was verified "))) noteEnd("verification");
     if (await hasSwept()) noteEnd("sweep");
     return ended.size === 2;
   };
@@ -223,7 +223,7 @@ async function isRestored(
   dataDir: string,
   { environment, url }: { url: string; environment: Record<string, string> },
 ): Promise<boolean> {
-  const { args, env, program } = howToRun(undefined), beganMs = performance.now();
+  const { args, env, program } = launchOptions(undefined), beganMs = performance.now();
   const child = new Deno.Command(program, {
     args: [...args, "restore", "--from", url, "--data-dir", dataDir, "--download", "needed"],
     env: { ...env, ...environment },

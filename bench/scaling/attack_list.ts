@@ -7,7 +7,7 @@
 
 import { crc32cByTables } from "../../storage/mod.ts";
 import { concatBytes } from "../../world/mod.ts";
-import { encodeBatch, keyedBatch } from "../../tests/helpers/messages/mod.ts";
+import { encodeBatch, keyedBatch } from "../../tests/helpers/records/mod.ts";
 import { type Attacker, signed, sleep, zstdBatchOf } from "./attacker.ts";
 
 /** The members of new groups wait this long for others, and a little more, in milliseconds. */
@@ -210,7 +210,7 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
     return async () => {
       for (let round = 0; round < 20; round++) {
         for (let i = 0; i < 10; i++) await attacker.http("POST", `${queue}/jobs/0/${i}/reject`, {});
-        await attacker.http("POST", `${queue}/send-back`, {});
+        await attacker.http("POST", `${queue}/redrive`, {});
       }
     };
   },

@@ -5,11 +5,11 @@
  */
 
 import { zstdCompressSync } from "node:zlib";
-import type { KafkaConnection } from "../../server/sessions/kafka/client/mod.ts";
+import type { KafkaConnection } from "../../server/protocols/kafka/client/mod.ts";
 import { crc32cByTables } from "../../storage/mod.ts";
 import { concatBytes } from "../../world/mod.ts";
 import { connectKafka, RawClient } from "../../tests/cluster/mod.ts";
-import { encodeBatch } from "../../tests/helpers/messages/mod.ts";
+import { encodeBatch } from "../../tests/helpers/records/mod.ts";
 
 /** The password of `mallory`. */
 export const PASSWORD = "sesame";

@@ -33,14 +33,14 @@ interface Load {
 }
 
 /** The part of its JSON output that is used here. */
-interface BenchAnswer {
+interface BenchResponse {
   messages_per_second: number;
   megabytes_per_second: number;
   latency_ms: { p50: number; p99: number };
 }
 
 /** One point of a sweep. */
-interface Measurement extends BenchAnswer {
+interface Measurement extends BenchResponse {
   x: number;
   residentBytes: number;
   /** How much the resident memory grew through what is measured. */
@@ -190,7 +190,7 @@ async function measureDeaf(x: number): Promise<Measurement> {
   return { x, ...answer, p99WithoutMs: without.latency_ms.p99, moreBytes, residentBytes };
 }
 
-async function bench(addresses: string, load: Load): Promise<BenchAnswer> {
+async function bench(addresses: string, load: Load): Promise<BenchResponse> {
   const main = fileURLToPath(new URL("../../main.ts", import.meta.url));
   const args = ["run", "-q", "-A", main, "bench", "--json", "--addr", addresses];
   args.push("--seconds", values.seconds, "--warm-up", "1", "--topics", `${load.topics}`);

@@ -9,7 +9,7 @@
 
 import { parseArgs } from "node:util";
 import { WalrusClient } from "../../client/mod.ts";
-import type { NodePage } from "../../server/sessions/http/api.ts";
+import type { NodePage } from "../../server/protocols/http/api.ts";
 import { print } from "../../world/real/mod.ts";
 import { residentBytesOf } from "../../tests/process_usage.ts";
 import { MeasuredCluster } from "./nodes.ts";

@@ -12,13 +12,13 @@
 
 import * as fs from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
-import { findFreePorts, howToRun, LocalNode } from "../../tools/local/mod.ts";
+import { findFreePorts, launchOptions, LocalNode } from "../../tools/local/mod.ts";
 import { beginWithSnapshot } from "../../raft/mod.ts";
-import { foundCluster, IdentityFile, newIdentity } from "../../server/membership/identity.ts";
-import { BatchWriter } from "../../server/messages/mod.ts";
+import { bootstrapCluster, IdentityFile, newIdentity } from "../../server/cluster/membership/identity.ts";
+import { BatchWriter } from "../../server/records/mod.ts";
 import { encodeSnapshot, MetadataState } from "../../server/metadata/mod.ts";
 import { segmentLogName } from "../../server/replication/segment/mod.ts";
-import { KafkaConnection } from "../../server/sessions/kafka/client/mod.ts";
+import { KafkaConnection } from "../../server/protocols/kafka/client/mod.ts";
 import { openDisk } from "../../storage/disk/mod.ts";
 import {
   CHECKPOINT_NAMES,
@@ -38,7 +38,7 @@ const OLD = { partitions: 50, segmentBytes: 1e9, segmentEntries: 1e6 };
 /** Number of partitions that get one batch in turn, as from many producers. */
 const LOAD = { partitions: 200, perRequest: 50, requests: 400, valueBytes: 8000 };
 /** The room that the full disk has at first. */
-const ROOM_BYTES = 100 * MIB;
+const HEADROOM_BYTES = 100 * MIB;
 /** Names the tmpfs, in the process that has it. */
 const MOUNT_VARIABLE = "TERABYTES_MOUNT";
 
@@ -46,7 +46,7 @@ const MOUNT_VARIABLE = "TERABYTES_MOUNT";
 async function writeDirectory(directory: string, terabytes: number): Promise<void> {
   const disk = await openDisk({ directory }), clock = new RealClock(), random = new RealRandom();
   const identity = newIdentity(1, random), state = new MetadataState();
-  foundCluster(identity, random);
+  bootstrapCluster(identity, random);
   await new IdentityFile(disk, identity).save();
   const addresses = { raftHost: "", raftPort: 0, clientHost: "", clientPort: 0 };
   state.nodes.set(1, { id: 1, incarnation: identity.incarnation, nodeEpoch: "", ...addresses });
@@ -217,7 +217,7 @@ async function isFreedAfterRestart(mount: string, terabytes: number): Promise<bo
     await node.create("filler", { settings: { "segment.bytes": 8 * MIB } });
     await node.create("orders");
     const { bavail, blocks, bsize } = fs.statfsSync(mount);
-    const args = ["-o", `remount,size=${(blocks - bavail) * bsize + ROOM_BYTES}`, mount];
+    const args = ["-o", `remount,size=${(blocks - bavail) * bsize + HEADROOM_BYTES}`, mount];
     if (!(await new Deno.Command("mount", { args }).output()).success) {
       throw new Error("can't remount");
     }
@@ -243,7 +243,7 @@ async function isFreedAfterRestart(mount: string, terabytes: number): Promise<bo
 /** Runs this script again, with a tmpfs of its own. */
 async function isFreedInNamespace(terabytes: number): Promise<boolean> {
   const mount = await Deno.makeTempDir({ prefix: "walrus_terabytes_" });
-  const { args, program } = howToRun(undefined, import.meta.filename!);
+  const { args, program } = launchOptions(undefined, import.meta.filename!);
   const shell = `mount -t tmpfs -o size=4g none "$${MOUNT_VARIABLE}" && exec "$@"`;
   const { success } = await new Deno.Command("unshare", {
     args: [

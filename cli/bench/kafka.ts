@@ -12,7 +12,7 @@ import {
   encodeRequest,
   KafkaConnection,
   type SentRequest,
-} from "../../server/sessions/kafka/client/mod.ts";
+} from "../../server/protocols/kafka/client/mod.ts";
 import { concatBytes, type Connection, getInt16, putInt32 } from "../../world/mod.ts";
 import { FailureError } from "../common/mod.ts";
 import type { LoadRequest } from "./load.ts";

@@ -65,7 +65,7 @@ export class OpenLoad {
         throw closedError(connection);
       }
       this.#reader.filled(count);
-      this.#settle(this.#countAnswers(), clock.nowMs());
+      this.#settle(this.#countResponses(), clock.nowMs());
     }
   }
 
@@ -101,7 +101,7 @@ export class OpenLoad {
     }
   }
 
-  #countAnswers(): number {
+  #countResponses(): number {
     const reader = this.#reader;
     let count = 0;
     while (reader.next() === "frame") {

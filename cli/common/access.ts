@@ -10,7 +10,7 @@ import type { ClientOptions } from "../../client/mod.ts";
 import { MAX_PASSWORD_BYTES } from "../../server/common/passwords.ts";
 import { FailureError, systemReason } from "./exit.ts";
 import { ownerAccessOf } from "./owner_socket.ts";
-import { askSecretAtTerminal } from "./secret.ts";
+import { promptSecretAtTerminal } from "./secret.ts";
 import type { Output } from "./terminal.ts";
 
 /** The flags as the parser returns them. An empty environment variable counts as unset. */
@@ -46,32 +46,32 @@ export function addAccessOptions(command: Command): Command {
 /**
  * Reads the files that the flags name.
  *
- * @param askPassword Called for a user without a password file.
+ * @param promptPassword Called for a user without a password file.
  * @throws {FailureError} if a file can't be read, or has the wrong format.
  */
 export function accessOf(
   { dataDir, tlsCa, ...login }: AccessFlags,
-  askPassword: (user: string) => string,
+  promptPassword: (user: string) => string,
 ): Access {
   if (dataDir) return ownerAccessOf(dataDir);
   return {
-    ...loginOf(login, askPassword),
+    ...loginOf(login, promptPassword),
     ...tlsCa && { tls: { authority: readPem("--tls-ca", tlsCa) } },
   };
 }
 
 function loginOf(
   { passwordFile, user }: Pick<AccessFlags, "passwordFile" | "user">,
-  askPassword: (user: string) => string,
+  promptPassword: (user: string) => string,
 ): Pick<Access, "password" | "user"> {
   if (passwordFile) return { ...user && { user }, password: readPasswords(passwordFile)[0]! };
-  return user ? { user, password: askPassword(user) } : {};
+  return user ? { user, password: promptPassword(user) } : {};
 }
 
 /** Asks for a user's password, if standard input is a terminal. @throws {FailureError} otherwise. */
 export function passwordPrompt(output: Pick<Output, "error">): (user: string) => string {
   return (user) => {
-    if (Deno.stdin.isTerminal()) return askSecretAtTerminal(output, `Password of ${user}: `);
+    if (Deno.stdin.isTerminal()) return promptSecretAtTerminal(output, `Password of ${user}: `);
     throw new FailureError(`The password of ${user} is missing: give --password-file <path>.`);
   };
 }

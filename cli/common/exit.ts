@@ -44,7 +44,7 @@ const EXPLAINED_NAMES: ReadonlySet<string> = new Set([
   "MissingFileError",
   "NodeIdentityError",
   "RaftLogCorruptError",
-  "RefusedError",
+  "RejectedError",
   "RestoreError",
   "StoreFailedError",
   "UnavailableError",

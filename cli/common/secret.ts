@@ -15,7 +15,7 @@ const CTRL_D = "\x04";
 const CTRL_U = "\x15";
 
 /** Asks for a secret on the terminal that is standard input. @throws {FailureError} after Ctrl-C or Ctrl-D. */
-export function askSecretAtTerminal(output: Pick<Output, "error">, question: string): string {
+export function promptSecretAtTerminal(output: Pick<Output, "error">, question: string): string {
   const keys = new Uint8Array(KEY_BYTES_MAX);
   const decoder = new TextDecoder();
   let typed: string[] = [];

@@ -8,7 +8,7 @@ import { styleText } from "node:util";
 import { FailureError, systemReason } from "./exit.ts";
 
 /** Pause before the next write to a full non-blocking pipe, milliseconds. */
-const FULL_PIPE_PAUSE_MS = 5;
+const FULL_PIPE_BACKOFF_MS = 5;
 
 /** Text styles of the command line. */
 export type Style = "bold" | "dim" | "red" | "green" | "yellow" | "blue" | "magenta" | "cyan";
@@ -52,7 +52,7 @@ export function processOutput(): Output {
 const ANSWER_BYTES_MAX = 100;
 
 /** Asks a question on a terminal. Any answer other than yes means no. */
-export async function askAtTerminal(output: Output, question: string): Promise<boolean> {
+export async function confirmAtTerminal(output: Output, question: string): Promise<boolean> {
   output.error(`${question}${YES_OR_NO}`);
   const line = new Uint8Array(ANSWER_BYTES_MAX);
   const count = await Deno.stdin.read(line);
@@ -113,7 +113,7 @@ function writeSome(
   } catch (error) {
     if (error instanceof Deno.errors.WouldBlock) {
       // Another process that shares the pipe or terminal has made it non-blocking.
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, FULL_PIPE_PAUSE_MS);
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, FULL_PIPE_BACKOFF_MS);
       return 0;
     }
     if (error instanceof Deno.errors.BrokenPipe) throw error;

@@ -7,7 +7,7 @@
 
 import type { WalrusClient } from "../../client/mod.ts";
 import { problemLine } from "../../server/reports/problem.ts";
-import type { BackgroundJob, Cluster, ClusterProblem } from "../../server/sessions/http/api.ts";
+import type { BackgroundJob, Cluster, ClusterProblem } from "../../server/protocols/http/api.ts";
 import { printableText } from "../../world/mod.ts";
 import { EXIT, type Output } from "../common/mod.ts";
 import { alignedTable, counted } from "./cluster_view.ts";
@@ -38,13 +38,13 @@ export async function checkCluster(
 ): Promise<number> {
   const { listsJobs, output } = options;
   const cluster = await checkUntil(client, options);
-  const { backup, nodes, oldData, problems, segmentCount, topicCount } = cluster;
+  const { backup, nodes, tieredStorage, problems, segmentCount, topicCount } = cluster;
   if (listsJobs) output.out(`${jobsTable(cluster.backgroundJobs).join("\n")}\n`);
   for (const problem of problems) {
     const mark = isNote(problem) ? output.paint("yellow", "NOTE") : output.paint("red", "BAD ");
     output.out(`${mark} ${printableText(problemLine(problem))}\n`);
   }
-  const lines = backup ? [`backup in ${backup}`, ...oldData] : [];
+  const lines = backup ? [`backup in ${backup}`, ...tieredStorage] : [];
   for (const line of lines) output.out(`     ${printableText(line)}\n`);
   const isGood = problems.every(isNote);
   const counts = [

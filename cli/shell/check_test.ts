@@ -1,7 +1,7 @@
 import { deepStrictEqual, rejects } from "node:assert/strict";
 import { fake } from "../../tests/helpers/fake.ts";
 import type { WalrusClient } from "../../client/mod.ts";
-import type { ClusterProblem } from "../../server/sessions/http/api.ts";
+import type { ClusterProblem } from "../../server/protocols/http/api.ts";
 import { type Output, painterFor } from "../common/mod.ts";
 import { checkCluster, type CheckOptions } from "./check.ts";
 

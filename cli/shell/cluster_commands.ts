@@ -14,7 +14,7 @@ import type {
   LocalNode,
   SecretRotation,
   TopicDetails,
-} from "../../server/sessions/http/api.ts";
+} from "../../server/protocols/http/api.ts";
 import { printableJson } from "../../world/mod.ts";
 import { integerBetween } from "../common/mod.ts";
 import { problemLine, storageFailureOf } from "../../server/reports/problem.ts";

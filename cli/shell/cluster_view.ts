@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Cluster, Node, Topic } from "../../server/sessions/http/api.ts";
+import type { Cluster, Node, Topic } from "../../server/protocols/http/api.ts";
 import { printableText } from "../../world/mod.ts";
 import type { Paint } from "../common/mod.ts";
 
@@ -45,7 +45,7 @@ export function nodesTable(
   const head = ["node", "role", "live", "clients", "raft", "leads", "holds", ...places];
   const rows = nodes.map((node) => [
     String(node.id),
-    `${node.role}${node.isDraining ? ", draining" : ""}${node.isGivenUp ? ", given up" : ""}`,
+    `${node.role}${node.isDraining ? ", draining" : ""}${node.isDeclaredLost ? ", given up" : ""}`,
     node.isLive ? "yes" : "NO",
     node.address,
     node.raftAddress,

@@ -1,5 +1,5 @@
 import { deepStrictEqual, match, ok, strictEqual } from "node:assert/strict";
-import type { Node, Topic } from "../../server/sessions/http/api.ts";
+import type { Node, Topic } from "../../server/protocols/http/api.ts";
 import { painterFor } from "../common/mod.ts";
 import {
   alignedTable,
@@ -22,7 +22,7 @@ function node(id: number, more: Partial<Node> = {}): Node {
     role: id === 1 ? "leader" : "voter",
     isLive: true,
     isDraining: false,
-    isGivenUp: false,
+    isDeclaredLost: false,
     leads: 1,
     holds: 12,
     version: null,
@@ -88,7 +88,7 @@ Deno.test("nodesTable() and topicsTable() align their columns", () => {
     "a,m1",
     "-,-",
   ]);
-  const lost = node(3, { isLive: false, isDraining: true, isGivenUp: true });
+  const lost = node(3, { isLive: false, isDraining: true, isDeclaredLost: true });
   match(nodesTable([lost], paint)[1]!, /^3 +voter, draining, given up +NO /);
   const led = { messages: 1500, unread: 10 };
   deepStrictEqual(

@@ -19,7 +19,7 @@ const COMMANDS = promptCommands({
   withClient: () => Promise.resolve(),
   interruptible: () => Promise.reject(new Error("not here")),
   confirm: null,
-  askSecret: null,
+  promptSecret: null,
   warn: nothing,
 }, nothing);
 

@@ -12,7 +12,7 @@ import type {
   GroupChanges,
   GroupDetails,
   GroupReset,
-} from "../../server/sessions/http/api.ts";
+} from "../../server/protocols/http/api.ts";
 import { printableText } from "../../world/mod.ts";
 import { FailureError, parseTime, TIME_FORMS, timeText } from "../common/mod.ts";
 import { alignedTable, counted, countText, grouped } from "./cluster_view.ts";
@@ -51,7 +51,7 @@ export function groupsCommand(parts: ShellParts): Command {
           return printTable(parts, { groups }, { json, table: () => groupsTable(groups) });
         }
         const details = await client.http<GroupDetails>(`GET ${pathOf(group)}`);
-        printTable(parts, details, { json, table: positionsTable });
+        printTable(parts, details, { json, table: offsetsTable });
       })
     )
     .addCommand(resetCommand(parts))
@@ -73,7 +73,7 @@ function groupsTable(groups: readonly Group[]): string[] {
 }
 
 /** Makes the table of one group's partitions. */
-export function positionsTable(
+export function offsetsTable(
   { members, positions }: Pick<GroupDetails, "members" | "positions">,
 ): string[] {
   const byId = new Map(members.map((member) => [member.id, member]));

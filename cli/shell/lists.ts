@@ -5,7 +5,7 @@
  */
 
 import type { WalrusClient } from "../../client/mod.ts";
-import type { Group, Node, Queue, Topic, User } from "../../server/sessions/http/api.ts";
+import type { Group, Node, Queue, Topic, User } from "../../server/protocols/http/api.ts";
 
 interface Lists {
   groups: Group;

@@ -43,7 +43,7 @@ export interface ShellParts {
   /** Asks the user a yes-or-no question; `null` if standard input is not a terminal. */
   confirm: ((question: string) => Promise<boolean>) | null;
   /** Asks for a password, without showing it; `null` if standard input is not a terminal. */
-  askSecret: ((question: string) => Promise<string>) | null;
+  promptSecret: ((question: string) => Promise<string>) | null;
   /** Prints a note to stderr. */
   warn(line: string): void;
 }
@@ -83,12 +83,12 @@ const SYNONYMS: Readonly<Record<string, readonly string[]>> = {
 /** Makes the error for a word that is no command. */
 export function unknownCommandError(
   word: string,
-  { commands, whereToLook }: { commands: readonly Command[]; whereToLook: string },
+  { commands, helpHint }: { commands: readonly Command[]; helpHint: string },
 ): UsageError {
   const names = commands.map((command) => command.name());
   const synonyms = Object.hasOwn(SYNONYMS, word) ? SYNONYMS[word]! : [];
   const near = synonyms.find((name) => names.includes(name)) ?? nearest(word, names);
-  const hint = near === undefined ? `See ${whereToLook}.` : `Did you mean ${near}?`;
+  const hint = near === undefined ? `See ${helpHint}.` : `Did you mean ${near}?`;
   return new UsageError(`Unknown command ${JSON.stringify(word)}. ${hint}`);
 }
 

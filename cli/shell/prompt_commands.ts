@@ -34,7 +34,7 @@ export function promptCommands(parts: ShellParts, onExit: () => void): Command[]
 export function mustFind(commands: readonly Command[], name: string): Command {
   const found = commands.find((command) => command.name() === name.toLowerCase());
   if (found !== undefined) return found;
-  throw unknownCommandError(name, { commands, whereToLook: "help" });
+  throw unknownCommandError(name, { commands, helpHint: "help" });
 }
 
 function listOf(commands: readonly Command[], { paint }: Output): string {

@@ -14,12 +14,12 @@ async function* lines(count: number): AsyncGenerator<Uint8Array> {
 
 Deno.test("putMany() appends all messages in order, with a limit on those in flight", async () => {
   const got: string[] = [], count = 2 * IN_FLIGHT_MAX;
-  let underWay = 0, underWayMax = 0;
+  let inFlightCount = 0, underWayMax = 0;
   const put = async (message: Uint8Array) => {
     got.push(new TextDecoder().decode(message));
-    underWayMax = Math.max(underWayMax, ++underWay);
+    underWayMax = Math.max(underWayMax, ++inFlightCount);
     await new Promise((resolve) => setImmediate(resolve));
-    underWay--;
+    inFlightCount--;
   };
   strictEqual(await putMany(put, lines(count), UNIT), count);
   deepStrictEqual(got, Array.from({ length: count }, (_, i) => `${i}`));
@@ -28,11 +28,11 @@ Deno.test("putMany() appends all messages in order, with a limit on those in fli
 
 Deno.test("putMany() has only few long messages in flight: all must pass a slow link in time", async () => {
   const messages = Array.from({ length: 20 }, () => new Uint8Array(300_000));
-  let underWay = 0;
+  let inFlightCount = 0;
   const put = async () => {
-    strictEqual(++underWay <= 4, true);
+    strictEqual(++inFlightCount <= 4, true);
     await new Promise((resolve) => setTimeout(resolve));
-    underWay--;
+    inFlightCount--;
   };
   strictEqual(await putMany(put, ReadableStream.from(messages), UNIT), 20);
 });

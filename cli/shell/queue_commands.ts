@@ -12,8 +12,8 @@ import type {
   QueueChanges,
   QueueDetails,
   QueuePurge,
-  SentBack,
-} from "../../server/sessions/http/api.ts";
+  RedriveResult,
+} from "../../server/protocols/http/api.ts";
 import { printableText } from "../../world/mod.ts";
 import { configOption, parseTime, TIME_FORMS, timeText } from "../common/mod.ts";
 import { alignedTable, counted, grouped } from "./cluster_view.ts";
@@ -29,7 +29,7 @@ import {
 } from "./parts.ts";
 
 const COUNTS = ["waiting", "taken", "delayed", "retried", "dead letters", "lost"];
-const ONE_SENT: SentBack = { sent: 1, deleted: 0, left: 0 };
+const ONE_SENT: RedriveResult = { sent: 1, deleted: 0, left: 0 };
 
 function pathOf(topic: string, queue: string): `/v1/topics/${string}` {
   return `/v1/topics/${encodeURIComponent(topic)}/queues/${encodeURIComponent(queue)}`;
@@ -61,7 +61,7 @@ export function queuesCommand(parts: ShellParts): Command {
     .addCommand(purgeCommand(parts))
     .addCommand(seekCommand(parts))
     .addCommand(deadLettersCommand(parts))
-    .addCommand(sendBackCommand(parts))
+    .addCommand(redriveCommand(parts))
     .addCommand(deleteCommand(parts));
 }
 
@@ -192,7 +192,7 @@ function seekPosition(text: string): { to: string } | { offset: number } | { tim
   );
 }
 
-function letterOffset(text: string): number {
+function deadLetterOffset(text: string): number {
   if (/^\d{1,15}$/.test(text)) return Number(text);
   throw new InvalidArgumentError("It must be a number, as `queues dead-letters` shows it.");
 }
@@ -204,7 +204,7 @@ function deadLettersCommand(parts: ShellParts): Command {
     note: "The oldest come first, up to 50 at a time.",
     examples: ["queues dead-letters mails senders", "queues dead-letters mails senders --from 50"],
   }).argument("<topic>").argument("<queue>")
-    .option("--from <letter>", "begin at this letter", letterOffset)
+    .option("--from <letter>", "begin at this letter", deadLetterOffset)
     .option("--json", "print JSON, which has the beginning of each value")
     .action((topic: string, queue: string, { from = 0, json }: { from?: number; json?: boolean }) =>
       parts.withClient(async (client) => {
@@ -212,9 +212,9 @@ function deadLettersCommand(parts: ShellParts): Command {
           `GET ${pathOf(topic, queue)}/dead-letters?from=${from}`,
         );
         const rows = page.letters.map((
-          { attempts, letterOffset, offset, partition, reason, time },
+          { attempts, deadLetterOffset, offset, partition, reason, time },
         ) => [
-          ...[letterOffset, partition, offset, attempts].map(String),
+          ...[deadLetterOffset, partition, offset, attempts].map(String),
           time === null ? "-" : timeText(Date.parse(time)),
           reason,
         ]);
@@ -226,14 +226,14 @@ function deadLettersCommand(parts: ShellParts): Command {
     );
 }
 
-function sendBackCommand(parts: ShellParts): Command {
+function redriveCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
-    name: "send-back",
+    name: "redrive",
     summary: "Let the messages of dead letters wait again.",
     note: "Only this queue gets them, with all their attempts.",
-    examples: ["queues send-back mails senders", "queues send-back mails senders 17"],
+    examples: ["queues redrive mails senders", "queues redrive mails senders 17"],
   }).argument("<topic>").argument("<queue>")
-    .argument("[letter]", "only this one, as `dead-letters` shows it", letterOffset)
+    .argument("[letter]", "only this one, as `dead-letters` shows it", deadLetterOffset)
     .option("--json", "print JSON")
     .action((
       topic: string,
@@ -244,8 +244,8 @@ function sendBackCommand(parts: ShellParts): Command {
       parts.withClient(async (client) => {
         const path = pathOf(topic, queue);
         const result = letter === undefined
-          ? await client.http<SentBack>(`POST ${path}/send-back`)
-          : await client.http(`POST ${path}/dead-letters/${letter}/send-back`).then(() => ONE_SENT);
+          ? await client.http<RedriveResult>(`POST ${path}/redrive`)
+          : await client.http(`POST ${path}/dead-letters/${letter}/redrive`).then(() => ONE_SENT);
         const names = ["sent back", "no longer there", "left"];
         const row = [result.sent, result.deleted, result.left].map(grouped);
         printTable(parts, result, {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../client/mod.ts";
-import type { Jobs, QueueDetails } from "../../server/sessions/http/api.ts";
+import type { Jobs, QueueDetails } from "../../server/protocols/http/api.ts";
 import { until } from "../../tests/cluster/mod.ts";
 import { PATIENT } from "../../tests/helpers/client/mod.ts";
 import { startTestNode } from "../../tests/helpers/test_node.ts";
@@ -40,8 +40,8 @@ Deno.test("walrus cli queues lists and redrives dead letters, purges and seeks",
     async () => (await client.http<QueueDetails>(`GET ${PATH}`)).deadLetters === 1,
   );
   assert.match(await run("dead-letters t q"), /^letter .* reason\n +0 +0 +0 +1 .* no address\n$/);
-  assert.match(await run("send-back t q 0"), /^sent back .*\n +1 +0 +0\n$/);
-  assert.match(await run("send-back t q 0"), /it was sent back already/);
+  assert.match(await run("redrive t q 0"), /^sent back .*\n +1 +0 +0\n$/);
+  assert.match(await run("redrive t q 0"), /it was sent back already/);
   assert.equal(await run("purge t q --yes"), "OK 3 jobs dropped\n");
   assert.match(await run("seek t q --to earliest --dry-run"), /would be\nt\/0 +3 +0\n$/);
   assert.match(await run("seek t/0 q --to 1 --yes"), /after\nt\/0 +3 +1\nOK\n$/);

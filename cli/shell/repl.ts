@@ -8,7 +8,7 @@ import * as readline from "node:readline";
 import process from "node:process";
 import { Command, CommanderError } from "commander";
 import { isTopicName, type WalrusClient } from "../../client/mod.ts";
-import type { TopicPage } from "../../server/sessions/http/api.ts";
+import type { TopicPage } from "../../server/protocols/http/api.ts";
 import { printableText } from "../../world/mod.ts";
 import {
   describeError,
@@ -61,7 +61,7 @@ export async function runRepl(options: ReplOptions): Promise<number> {
   });
   editor.on("history", (lines: string[]) => {
     // Node's editor takes an answer for a line like any other.
-    if (session.isAskingSecret) lines.shift();
+    if (session.isPromptingSecret) lines.shift();
     keepHistory(path, lines);
   });
   editor.on("SIGINT", () => {
@@ -103,7 +103,7 @@ class ReplSession {
   hasFailed = false;
   isLeft = false;
   /** The next line is a password: it must not be shown or kept. */
-  isAskingSecret = false;
+  isPromptingSecret = false;
   readonly #client: WalrusClient;
   readonly #output: Output;
   readonly #parts: ShellParts;
@@ -123,7 +123,7 @@ class ReplSession {
       withClient: async (action) => void await withTopicHint(client, () => action(client)),
       interruptible: (action, options) => this.#interruptible(action, options),
       confirm: isInteractive ? (question) => this.#confirm(question) : null,
-      askSecret: isInteractive ? (question) => this.#askSecret(question) : null,
+      promptSecret: isInteractive ? (question) => this.#promptSecret(question) : null,
       warn: (line) =>
         output.error(`${output.paintError("yellow", "NOTE")} ${printableText(line)}\n`),
     };
@@ -233,11 +233,11 @@ class ReplSession {
   }
 
   /** Asks for a password. Ctrl-C means none. */
-  async #askSecret(question: string): Promise<string> {
+  async #promptSecret(question: string): Promise<string> {
     // The editor has no public way to hide what is typed.
     const editor = this.#editor! as readline.Interface & { _writeToOutput: (text: string) => void };
     const write = editor._writeToOutput;
-    this.isAskingSecret = true;
+    this.isPromptingSecret = true;
     try {
       return await this.#interruptible((signal) =>
         new Promise((resolve) => {
@@ -248,7 +248,7 @@ class ReplSession {
       );
     } finally {
       editor._writeToOutput = write;
-      this.isAskingSecret = false;
+      this.isPromptingSecret = false;
       this.#output.out("\n");
     }
   }

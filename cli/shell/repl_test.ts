@@ -9,7 +9,7 @@ const test = testThatNeeds("script");
 
 const MAIN = fileURLToPath(new URL("../../main.ts", import.meta.url));
 const CONFIG = fileURLToPath(new URL("../../deno.json", import.meta.url));
-const ANSWER_TIMEOUT_MS = 60_000;
+const RESPONSE_TIMEOUT_MS = 60_000;
 /** On a busy machine, the stand-in for a node may be slow to accept a connection. */
 const WAITING = "--wait 60";
 /** `script` runs its command with the user's shell. That may be `/usr/sbin/nologin`, or end in its own way. */
@@ -52,7 +52,7 @@ class Terminal {
 
   /** Waits until `text` is shown, after the text of the last call. */
   async shows(text: string): Promise<void> {
-    const endMs = performance.now() + ANSWER_TIMEOUT_MS;
+    const endMs = performance.now() + RESPONSE_TIMEOUT_MS;
     while (true) {
       const at = this.#text.indexOf(text, this.#read);
       if (at >= 0) {

@@ -6,7 +6,7 @@
 
 import type { Command } from "commander";
 import { REPLICATION_FACTOR_MAX } from "../../server/common/config.ts";
-import type { Replication } from "../../server/sessions/http/api.ts";
+import type { Replication } from "../../server/protocols/http/api.ts";
 import { printableJson } from "../../world/mod.ts";
 import { integerBetween } from "../common/mod.ts";
 import { mustConfirm, printOk, shellCommand, type ShellParts, topicName } from "./parts.ts";

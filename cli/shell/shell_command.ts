@@ -14,8 +14,8 @@ import {
   accessOf,
   addAccessOptions,
   addressOption,
-  askAtTerminal,
-  askSecretAtTerminal,
+  confirmAtTerminal,
+  promptSecretAtTerminal,
   EXIT,
   FailureError,
   integerBetween,
@@ -23,7 +23,7 @@ import {
   OWNER_SOCKET_ADDRESS,
   passwordPrompt,
 } from "../common/mod.ts";
-import type { LocalNode } from "../../server/sessions/http/api.ts";
+import type { LocalNode } from "../../server/protocols/http/api.ts";
 import { type ShellParts, unknownCommandError } from "./parts.ts";
 import { shellCommands } from "./shell_commands.ts";
 import { interruptibleBySignals } from "./signals.ts";
@@ -87,16 +87,16 @@ export function makeShellCommand(output: Output, onExitCode: (code: number) => v
     standardInput: () => Deno.stdin.readable,
     withClient,
     interruptible: interruptibleBySignals,
-    confirm: Deno.stdin.isTerminal() ? (question) => askAtTerminal(output, question) : null,
-    askSecret: Deno.stdin.isTerminal()
-      ? (question) => Promise.resolve(askSecretAtTerminal(output, question))
+    confirm: Deno.stdin.isTerminal() ? (question) => confirmAtTerminal(output, question) : null,
+    promptSecret: Deno.stdin.isTerminal()
+      ? (question) => Promise.resolve(promptSecretAtTerminal(output, question))
       : null,
     warn: (line) => output.error(`walrus: ${printableText(line)}\n`),
   };
   const commands = shellCommands(parts);
   shell.action(async (word: string | undefined) => {
     if (word !== undefined) {
-      throw unknownCommandError(word, { commands, whereToLook: "walrus cli --help" });
+      throw unknownCommandError(word, { commands, helpHint: "walrus cli --help" });
     }
     await withClient(async (client) => {
       const { runRepl } = await import("./repl.ts");

@@ -5,7 +5,7 @@
  */
 
 import type { Command } from "commander";
-import type { Transaction, TransactionList } from "../../server/sessions/http/api.ts";
+import type { Transaction, TransactionList } from "../../server/protocols/http/api.ts";
 import { printableText } from "../../world/mod.ts";
 import { FailureError } from "../common/mod.ts";
 import { alignedTable, counted, grouped } from "./cluster_view.ts";

@@ -2,7 +2,7 @@ import { doesNotMatch, match } from "node:assert/strict";
 import { FrameReader, parseRequest, Request, ResponseWriter } from "../../client/wire/mod.ts";
 import { concatBytes, type Connection, formatAddress, isHttpRequest } from "../../world/mod.ts";
 import { RealNetwork } from "../../world/real/mod.ts";
-import { producedBatch } from "../../tests/helpers/messages/mod.ts";
+import { producedBatch } from "../../tests/helpers/records/mod.ts";
 import { runProgram } from "../program.ts";
 import { painterFor } from "../common/mod.ts";
 
@@ -12,8 +12,8 @@ const HARM = "logs\x1b]0;title\x07\x1b[2J\x9b2J\u202e\r";
 const HARMFUL = /[^\P{Cc}\n]|\u202e/u;
 
 /** Its answer to every request of the HTTP API. The keys are those of all of them. */
-const HTTP_ANSWER = {
-  letters: [{ letterOffset: HARM, reason: HARM, time: null }],
+const HTTP_RESPONSE = {
+  letters: [{ deadLetterOffset: HARM, reason: HARM, time: null }],
   ...{
     nodes: [{ id: 1, address: HARM, raftAddress: HARM, role: HARM, leads: HARM, isLive: true }],
   },
@@ -55,7 +55,7 @@ function answer(request: Request, writer: ResponseWriter): void {
 }
 
 /** The same, from a node whose storage works. */
-function answerWell(request: Request, writer: ResponseWriter): void {
+function respondWell(request: Request, writer: ResponseWriter): void {
   if (request.kind !== "METRICS") return answer(request, writer);
   writer.json(JSON.stringify({ id: HARM, current_leader: HARM }));
 }
@@ -64,53 +64,53 @@ function refuse(_request: Request, writer: ResponseWriter): void {
   writer.error(`unavailable: ${HARM}`);
 }
 
-function httpResponse(request: string, answerOne: typeof answer): Uint8Array {
+function httpResponse(request: string, respondToOne: typeof answer): Uint8Array {
   const encode = (text: string) => new TextEncoder().encode(text);
   // Producers and consumers would retry after 503, until their time limit.
   const status = /^\S+ \S+\/(producers|offsets)/.test(request) ? 400 : 503;
-  if (answerOne === refuse) {
+  if (respondToOne === refuse) {
     return encode(
       `HTTP/1.1 ${status} .\r\n\r\n${JSON.stringify({ detail: `unavailable: ${HARM}` })}`,
     );
   }
   const head =
     "HTTP/1.1 200 .\r\nwalrus-next-offset: 1\r\nwalrus-topic-id: id\r\nwalrus-partition-count: 1\r\n\r\n";
-  const storageFailure = answerOne === answer ? HARM : null;
+  const storageFailure = respondToOne === answer ? HARM : null;
   const isFetch = /^GET \S+\/batches/.test(request);
   return concatBytes([
     encode(head),
     isFetch
       ? producedBatch({ values: [HARM] })
-      : encode(JSON.stringify({ ...HTTP_ANSWER, storageFailure })),
+      : encode(JSON.stringify({ ...HTTP_RESPONSE, storageFailure })),
   ]);
 }
 
-async function serve(connection: Connection, answerOne: typeof answer): Promise<void> {
+async function serve(connection: Connection, respondToOne: typeof answer): Promise<void> {
   const reader = new FrameReader();
   const request = new Request();
   for (let count; (count = await connection.read(reader.space())) !== null;) {
     reader.filled(count);
     if (isHttpRequest(reader.bytes)) {
       return await connection.write(
-        httpResponse(new TextDecoder().decode(reader.bytes), answerOne),
+        httpResponse(new TextDecoder().decode(reader.bytes), respondToOne),
       );
     }
     const writer = new ResponseWriter();
     while (reader.next() === "frame") {
       parseRequest(reader.bytes, reader.start, reader.end, request);
-      answerOne(request, writer);
+      respondToOne(request, writer);
     }
     await connection.write(writer.bytes);
   }
 }
 
 /** Runs a command against such a node, and returns what it prints on a terminal. */
-async function said(answerOne: typeof answer, command: string): Promise<string> {
+async function said(respondToOne: typeof answer, command: string): Promise<string> {
   const listener = await new RealNetwork().listen({ host: "127.0.0.1", port: 0 });
   (async () => {
     for (let connection; (connection = await listener.accept()) !== null;) {
       const accepted = connection;
-      serve(accepted, answerOne).catch(() => {}).finally(() => accepted.close());
+      serve(accepted, respondToOne).catch(() => {}).finally(() => accepted.close());
     }
   })();
   let text = "";
@@ -138,8 +138,8 @@ const COMMANDS = [
 
 Deno.test("walrus cli escapes control characters in a node's answers", async () => {
   for (const command of COMMANDS) {
-    for (const answerOne of [answer, answerWell, refuse]) {
-      const text = await said(answerOne, command);
+    for (const respondToOne of [answer, respondWell, refuse]) {
+      const text = await said(respondToOne, command);
       match(text, /logs|t/, command);
       doesNotMatch(text, HARMFUL, `${command}: ${JSON.stringify(text)}`);
     }

@@ -6,7 +6,7 @@
 
 import { type Command, InvalidArgumentError } from "commander";
 import type { WalrusClient } from "../../client/mod.ts";
-import type { Quota, Right, Session, User } from "../../server/sessions/http/api.ts";
+import type { Quota, AclBinding, Session, User } from "../../server/protocols/http/api.ts";
 import { readLines } from "../../world/mod.ts";
 import { FailureError, integerBetween, nearest, systemReason, UsageError } from "../common/mod.ts";
 import { alignedTable, counted } from "./cluster_view.ts";
@@ -25,12 +25,12 @@ import {
   OPERATIONS,
   RESOURCES,
   USER_NAME_RULE,
-} from "../../server/common/rights.ts";
+} from "../../server/common/acls.ts";
 
 /** The word for "no limit" in a quota. */
 const NO_LIMIT = "none";
 /** Operations, resource and name. */
-const RIGHT_WORDS_MAX = 3;
+const ACL_WORDS_MAX = 3;
 /** A longer line is no password. */
 const PASSWORD_BYTES_MAX = 1024;
 const NOTHING = "-";
@@ -52,7 +52,7 @@ interface QuotaFlags {
 
 /** Makes the commands, in the order of the help. */
 export function userCommands(parts: ShellParts): Command[] {
-  return [usersCommand(parts), rightsCommand(parts, "grant"), rightsCommand(parts, "revoke")];
+  return [usersCommand(parts), aclsCommand(parts, "grant"), aclsCommand(parts, "revoke")];
 }
 
 function usersCommand(parts: ShellParts): Command {
@@ -75,7 +75,7 @@ function usersCommand(parts: ShellParts): Command {
   for (const command of commands) users.addCommand(command);
   return users.action(async (word: string | undefined, _words, { json }: { json?: boolean }) => {
     if (word !== undefined && word !== "list") {
-      throw unknownCommandError(word, { commands, whereToLook: `${parts.prefix}users --help` });
+      throw unknownCommandError(word, { commands, helpHint: `${parts.prefix}users --help` });
     }
     await parts.withClient(async (client) => {
       const list = await listOf(client, "users");
@@ -92,7 +92,7 @@ export function usersTable(users: readonly User[]): string[] {
   const hasQuotas = users.some(({ quota }) => limitsOf(quota) !== NOTHING);
   const rows = users.flatMap(({ canLogIn, name, quota, rights }) => {
     const whole = [name, canLogIn ? "yes" : "no", ...hasQuotas ? [limitsOf(quota)] : []];
-    const allowed = rightsByResource(rights);
+    const allowed = aclsByResource(rights);
     return (allowed.length === 0 ? [NOTHING] : allowed).map((
       text,
       i,
@@ -103,8 +103,8 @@ export function usersTable(users: readonly User[]): string[] {
 }
 
 /** Rights as `grant` takes them: `read,write topic logs*`. */
-function rightsByResource(rights: readonly Right[]): string[] {
-  const placeOf = ({ name, resource }: Right) => `${resource} ${name}`.trimEnd();
+function aclsByResource(rights: readonly AclBinding[]): string[] {
+  const placeOf = ({ name, resource }: AclBinding) => `${resource} ${name}`.trimEnd();
   return [...Map.groupBy(rights, placeOf)].map(([place, same]) =>
     `${same.map(({ operation }) => operation).join()} ${place}`
   );
@@ -144,13 +144,13 @@ function addCommand(parts: ShellParts): Command {
         const password = await newPassword(name, flags, parts);
         const headers = { "if-none-match": "*" };
         await client.http(`PUT ${pathOf(name)}`, { password }, { headers });
-        const hasRights = known.some((user) => user.name === name && user.rights.length > 0);
+        const hasAcls = known.some((user) => user.name === name && user.rights.length > 0);
         const next = isFirst
           ? `To make it an administrator: ${ownerGrant(parts)} ${name} alter cluster`
           : `To grant some: ${parts.prefix}grant ${name} read,write topic <name>`;
         printOk(
           parts.output,
-          hasRights ? "" : ` ${name} has no rights yet. ${next}`,
+          hasAcls ? "" : ` ${name} has no rights yet. ${next}`,
         );
       })
     );
@@ -172,7 +172,7 @@ async function warnOfFirstUser(
   },
 ): Promise<void> {
   if ((await client.http<Session>("GET /v1/session")).mustLogIn) return;
-  const left = rightsByResource(known.find((user) => user.name === ANONYMOUS)?.rights ?? []);
+  const left = aclsByResource(known.find((user) => user.name === ANONYMOUS)?.rights ?? []);
   const grant = `${ownerGrant(parts)} ${ANONYMOUS}`;
   parts.warn(
     `${name} will be the first user. From then on, clients that don't log in may do ` +
@@ -258,7 +258,7 @@ function quotaCommand(parts: ShellParts): Command {
     );
 }
 
-function rightsCommand(parts: ShellParts, name: "grant" | "revoke"): Command {
+function aclsCommand(parts: ShellParts, name: "grant" | "revoke"): Command {
   const isGrant = name === "grant";
   return shellCommand(parts, {
     name,
@@ -275,7 +275,7 @@ function rightsCommand(parts: ShellParts, name: "grant" | "revoke"): Command {
       "operations with commas, and then topic <name>, group <name>, transaction <id> or cluster",
     )
     .action((user: string, words: string[]) => {
-      const rights = mustBeRights(words);
+      const rights = mustBeAcls(words);
       return parts.withClient(async (client) => {
         const known = await listOf(client, "users");
         if (isGrant) warnOfUnknown(user, { known, parts });
@@ -291,8 +291,8 @@ function rightsCommand(parts: ShellParts, name: "grant" | "revoke"): Command {
 }
 
 /** Parses `read,write topic logs*`. @throws {UsageError} */
-function mustBeRights(words: readonly string[]): Right[] {
-  if (words.length > RIGHT_WORDS_MAX) {
+function mustBeAcls(words: readonly string[]): AclBinding[] {
+  if (words.length > ACL_WORDS_MAX) {
     throw new UsageError(
       "Give one name. If you wrote *, the shell has replaced it by names of files: put it in quotes, like 'logs*'.",
     );
@@ -327,7 +327,7 @@ function warnOfUnknown(
 }
 
 /** Whether it makes an administrator. */
-function isForAll({ operation, resource }: Right): boolean {
+function isForAll({ operation, resource }: AclBinding): boolean {
   return operation === "alter" && resource === "cluster";
 }
 
@@ -343,8 +343,8 @@ function warnOfLastAdministrator(left: readonly User[], { warn }: ShellParts): v
 }
 
 /** Revoking what isn't there would change nothing, and look as if it had. @throws {FailureError} */
-function mustHave(rights: readonly Right[], user: User, parts: ShellParts): void {
-  const textOf = (right: Right) => rightsByResource([right])[0]!;
+function mustHave(rights: readonly AclBinding[], user: User, parts: ShellParts): void {
+  const textOf = (right: AclBinding) => aclsByResource([right])[0]!;
   const had = user.rights.map(textOf);
   const missing = rights.map(textOf).filter((text) => !had.includes(text));
   if (missing.length === 0) return;
@@ -382,13 +382,13 @@ function withPassword(command: Command): Command {
 async function newPassword(
   name: string,
   { file }: PasswordFlags,
-  { askSecret, standardInput }: ShellParts,
+  { promptSecret, standardInput }: ShellParts,
 ): Promise<string> {
   if (file !== undefined) return await firstLineOf(await openFile(file), file);
-  if (askSecret !== null) {
-    const password = await askSecret(`New password of ${name}: `);
+  if (promptSecret !== null) {
+    const password = await promptSecret(`New password of ${name}: `);
     if (password === "") throw new FailureError("The password is empty. Nothing was done.");
-    if (await askSecret("The same again: ") === password) return password;
+    if (await promptSecret("The same again: ") === password) return password;
     throw new FailureError("The passwords differ. Nothing was done.");
   }
   if (standardInput === null) throw new UsageError("Give the password with --file <path>.");

@@ -1,5 +1,5 @@
 import { deepStrictEqual, match, strictEqual } from "node:assert/strict";
-import type { User } from "../../server/sessions/http/api.ts";
+import type { User } from "../../server/protocols/http/api.ts";
 import { startTestNode } from "../../tests/helpers/test_node.ts";
 import { inFolder } from "../../tests/helpers/world/mod.ts";
 import { painterFor } from "../common/mod.ts";

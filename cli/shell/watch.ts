@@ -5,7 +5,7 @@
  */
 
 import type { WalrusClient } from "../../client/mod.ts";
-import type { Cluster, TopicPage } from "../../server/sessions/http/api.ts";
+import type { Cluster, TopicPage } from "../../server/protocols/http/api.ts";
 import { printableJson } from "../../world/mod.ts";
 import { describeError, EXIT, type Output, OutputError, screenSize } from "../common/mod.ts";
 import { pause } from "./signals.ts";

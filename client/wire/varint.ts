@@ -1,5 +1,5 @@
 /**
- * The signed numbers inside Kafka's records (layout: server/messages/records.ts).
+ * The signed numbers inside Kafka's records (layout: server/records/records.ts).
  *
  * @module
  */

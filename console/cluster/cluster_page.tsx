@@ -41,11 +41,11 @@ function summaryOf({ partitionCount, segmentCount, topicCount }: Cluster): strin
 
 function Overview({ cluster }: { cluster: Cluster }): JSX.Element {
   const history = useContext(HistoryContext);
-  const { backup, nodes, oldData, problems, segments } = cluster;
+  const { backup, nodes, tieredStorage, problems, segments } = cluster;
   return (
     <div class="scroll cluster">
       <Problems problems={problems} />
-      {backup !== null && <Backup backup={backup} oldData={oldData} />}
+      {backup !== null && <Backup backup={backup} tieredStorage={tieredStorage} />}
       <Nodes nodes={nodes} />
       <div class="charts">
         <Chart
@@ -69,11 +69,11 @@ function Overview({ cluster }: { cluster: Cluster }): JSX.Element {
   );
 }
 
-function Backup({ backup, oldData }: Pick<Cluster, "backup" | "oldData">): JSX.Element {
+function Backup({ backup, tieredStorage }: Pick<Cluster, "backup" | "tieredStorage">): JSX.Element {
   return (
     <details class="backup">
       <summary>Backup in {backup}</summary>
-      <ul>{oldData.map((line) => <li key={line}>{line}</li>)}</ul>
+      <ul>{tieredStorage.map((line) => <li key={line}>{line}</li>)}</ul>
     </details>
   );
 }

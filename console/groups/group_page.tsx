@@ -10,7 +10,7 @@ import {
   apiPath,
   type GroupDetails,
   type GroupMember,
-  type GroupPosition,
+  type GroupOffset,
   HistoryContext,
   usePolled,
 } from "../api/mod.ts";
@@ -84,12 +84,12 @@ export function GroupPage({ name }: { name: string }): JSX.Element {
   );
 }
 
-function positionColumns({ members, positions }: GroupDetails): Column<GroupPosition>[] {
+function positionColumns({ members, positions }: GroupDetails): Column<GroupOffset>[] {
   const lagMax = Math.max(1, ...positions.map(({ lag }) => lag ?? 0));
   const clients = new Map(members.map(({ client, id }) => [id, client]));
   const now = new Date();
   const since = (time: string | null) => time === null ? "" : ago(new Date(time), now);
-  const linkOf = ({ committed, partition, topic }: GroupPosition) =>
+  const linkOf = ({ committed, partition, topic }: GroupOffset) =>
     linkTo(["topics", topic], { partition, from: committed ?? "oldest" });
   return [
     ["Topic", (position) => <a href={linkOf(position)}>{position.topic}</a>],

@@ -8,10 +8,10 @@ import "./groups.css";
 import type { JSX } from "preact";
 import { useContext, useMemo } from "preact/hooks";
 import { type Group, type GroupPage, HistoryContext } from "../api/mod.ts";
-import { count, Empty, ListView, NothingVisible, Sparkline } from "../ui/mod.ts";
+import { count, Empty, ListView, NoneAuthorized, Sparkline } from "../ui/mod.ts";
 
 /** See above. */
-export function GroupsPage({ seesAll }: { seesAll: boolean }): JSX.Element {
+export function GroupsPage({ canDescribeAll }: { canDescribeAll: boolean }): JSX.Element {
   const history = useContext(HistoryContext);
   const source = useMemo(() => ({
     path: "groups",
@@ -30,7 +30,7 @@ export function GroupsPage({ seesAll }: { seesAll: boolean }): JSX.Element {
         ["State", ({ state }) => state],
         ["Topics", ({ topics }) => topics.join(", "), "quiet"],
       ]}
-      whenEmpty={seesAll
+      whenEmpty={canDescribeAll
         ? (
           <Empty title="No groups yet">
             <p>
@@ -38,7 +38,7 @@ export function GroupsPage({ seesAll }: { seesAll: boolean }): JSX.Element {
             </p>
           </Empty>
         )
-        : <NothingVisible what="groups" />}
+        : <NoneAuthorized what="groups" />}
     />
   );
 }

@@ -10,7 +10,7 @@ import { apiPath, type Message } from "../api/mod.ts";
 import type { MessageWindow, View } from "./message_window.ts";
 
 /** Messages are added together, so that the list changes a few times per second and not for each. */
-const TOGETHER_MS = 200;
+const BATCH_INTERVAL_MS = 200;
 /** Before the next attempt if the browser has given up. It starts short: a node that starts is ready soon. */
 const BACKOFF = new Backoff({ minMs: 250, maxMs: 5000 });
 
@@ -70,7 +70,7 @@ class LiveFeed {
       this.#waiting.push(JSON.parse(data));
       this.#after = lastEventId;
       if (this.#timer === 0) {
-        this.#timer = Number(globalThis.setTimeout(() => this.#passOn(), TOGETHER_MS));
+        this.#timer = Number(globalThis.setTimeout(() => this.#passOn(), BATCH_INTERVAL_MS));
       }
     };
     return source;

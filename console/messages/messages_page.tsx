@@ -18,7 +18,7 @@ import {
   linkTo,
   Loading,
   Remark,
-  usePlace,
+  useRoute,
 } from "../ui/mod.ts";
 import { useHighlight } from "./highlight.ts";
 import { useLive } from "./live_feed.ts";
@@ -37,7 +37,7 @@ const UNREADABLE_MAX = 5;
 
 /** See above. */
 export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
-  const { query } = usePlace();
+  const { query } = useRoute();
   const asked = viewOf(topic.name, query);
   // The same object as long as the address asks for the same.
   const view = useMemo(() => asked, [JSON.stringify(asked)]);

@@ -5,7 +5,7 @@
  */
 
 import type { Message } from "../api/mod.ts";
-import { linkTo, type PlaceQuery } from "../ui/place.ts";
+import { linkTo, type RouteQuery } from "../ui/route.ts";
 import type { Start, View } from "./message_window.ts";
 
 /** Reads what an address asks for. Values that make no sense are left out. */
@@ -20,7 +20,7 @@ export function viewOf(topic: string, query: URLSearchParams): View {
 }
 
 /** The inverse of {@link viewOf}. */
-export function queryOf({ fields, filter, partition, start }: Omit<View, "topic">): PlaceQuery {
+export function queryOf({ fields, filter, partition, start }: Omit<View, "topic">): RouteQuery {
   return { partition: partition ?? undefined, from: startText(start), filter, field: fields };
 }
 

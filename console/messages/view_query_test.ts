@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { linkTo, parsePlace } from "../ui/place.ts";
+import { linkTo, parseRoute } from "../ui/route.ts";
 import type { Start } from "./message_window.ts";
 import { queryOf, viewOf } from "./view_query.ts";
 
@@ -12,7 +12,7 @@ Deno.test("viewOf() reads from an address what queryOf() has put there", () => {
   ];
   for (const start of starts) {
     const view = { topic: "logs", partition: 3, start, filter: "a b", fields: ["level=error"] };
-    const { query } = parsePlace(linkTo(["topics", "logs"], queryOf(view)));
+    const { query } = parseRoute(linkTo(["topics", "logs"], queryOf(view)));
     assert.deepEqual(viewOf("logs", query), view);
   }
 });

@@ -135,8 +135,8 @@ export function DeadLetters({ onChange, queue }: Props): JSX.Element {
     page.refresh();
     onChange();
   };
-  const sendBack = async ({ letterOffset }: DeadLetter) => {
-    await request(apiPath(pathOf(queue, "dead-letters", `${letterOffset}`, "send-back")), {
+  const redriveMessages = async ({ deadLetterOffset }: DeadLetter) => {
+    await request(apiPath(pathOf(queue, "dead-letters", `${deadLetterOffset}`, "redrive")), {
       method: "POST",
     });
     close();
@@ -146,7 +146,7 @@ export function DeadLetters({ onChange, queue }: Props): JSX.Element {
     <>
       <h2>Dead letters</h2>
       {page.error !== null && <Remark isWarning>{page.error.message}</Remark>}
-      <Table kind="jobs" columns={letterColumns(topic, choose)} rows={letters} />
+      <Table kind="jobs" columns={deadLetterColumns(topic, choose)} rows={letters} />
       <div class="queue-actions">
         {from > 0 && <button type="button" onClick={() => setFrom(0)}>Oldest</button>}
         {next !== null && <button type="button" onClick={() => setFrom(next)}>Newer</button>}
@@ -156,7 +156,7 @@ export function DeadLetters({ onChange, queue }: Props): JSX.Element {
           title={`Send message ${chosen.partition}/${chosen.offset} back?`}
           action="Send it back"
           onClose={close}
-          onSubmit={() => sendBack(chosen)}
+          onSubmit={() => redriveMessages(chosen)}
         >
           <p>It waits again, with all its attempts. Other queues don't get it again.</p>
         </Dialog>
@@ -165,11 +165,11 @@ export function DeadLetters({ onChange, queue }: Props): JSX.Element {
   );
 }
 
-function letterColumns(topic: string, choose: (letter: DeadLetter) => void): Column<DeadLetter>[] {
+function deadLetterColumns(topic: string, choose: (letter: DeadLetter) => void): Column<DeadLetter>[] {
   const now = new Date();
-  const link = ({ letterOffset }: DeadLetter) => (
-    <a href={linkTo(["topics", topic], { partition: 0, from: letterOffset, open: 1 })}>
-      {letterOffset}
+  const link = ({ deadLetterOffset }: DeadLetter) => (
+    <a href={linkTo(["topics", topic], { partition: 0, from: deadLetterOffset, open: 1 })}>
+      {deadLetterOffset}
     </a>
   );
   return [

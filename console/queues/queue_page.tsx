@@ -10,8 +10,8 @@ import {
   apiPath,
   type QueueDetails,
   request,
-  type UnfinishedJob,
-  type UnfinishedJobs,
+  type PendingMessage,
+  type PendingMessages,
   usePolled,
 } from "../api/mod.ts";
 import { ago, type Column, count, Dialog, ItemPage, linkTo, Remark, Table } from "../ui/mod.ts";
@@ -22,7 +22,7 @@ const REFRESH_MS = 3000;
 
 /** What a dialog is about. */
 interface Choice {
-  readonly job: UnfinishedJob;
+  readonly job: PendingMessage;
   readonly action: "release" | "reject";
 }
 
@@ -30,7 +30,7 @@ interface Choice {
 export function QueuePage({ name, topic }: { name: string; topic: string }): JSX.Element {
   const path = ["topics", topic, "queues", name];
   const polled = usePolled<QueueDetails>(apiPath(path), REFRESH_MS);
-  const listed = usePolled<UnfinishedJobs>(apiPath([...path, "jobs"]), REFRESH_MS);
+  const listed = usePolled<PendingMessages>(apiPath([...path, "jobs"]), REFRESH_MS);
   const [chosen, choose] = useState<Choice | null>(null);
   const close = () => {
     choose(null);
@@ -82,16 +82,16 @@ const WORKER_COLUMNS: readonly Column<QueueDetails["workers"][number]>[] = [
   ["Taken", ({ taken }) => count(taken), "number"],
 ];
 
-function jobColumns(topic: string, choose: (choice: Choice) => void): Column<UnfinishedJob>[] {
+function jobColumns(topic: string, choose: (choice: Choice) => void): Column<PendingMessage>[] {
   const now = new Date();
-  const link = ({ offset, partition }: UnfinishedJob) => (
+  const link = ({ offset, partition }: PendingMessage) => (
     <a href={linkTo(["topics", topic], { partition, from: offset, open: 1 })}>
       {partition}/{offset}
     </a>
   );
-  const stateOf = ({ dueTime, state, worker }: UnfinishedJob) =>
+  const stateOf = ({ dueTime, state, worker }: PendingMessage) =>
     dueTime !== null ? `due ${ago(new Date(dueTime), now)}` : worker ? `taken by ${worker}` : state;
-  const actions = (job: UnfinishedJob) => (
+  const actions = (job: PendingMessage) => (
     <>
       {job.state !== "waiting" && (
         <button

@@ -12,7 +12,7 @@ import {
   type Queue,
   type QueuePage,
   request,
-  type SentBack,
+  type RedriveResult,
   usePolled,
 } from "../api/mod.ts";
 import {
@@ -32,7 +32,7 @@ const REFRESH_MS = 3000;
 /** What a dialog is about. */
 interface Choice {
   readonly queue: Queue;
-  readonly action: "send-back" | "delete";
+  readonly action: "redrive" | "delete";
 }
 
 /** See above. */
@@ -63,8 +63,8 @@ export function QueuesPage(): JSX.Element {
                 <Table kind="queues" columns={columnsOf(choose)} rows={queues} />
               </div>
             )}
-          {chosen?.action === "send-back" && (
-            <SendBackDialog
+          {chosen?.action === "redrive" && (
+            <RedriveDialog
               queue={chosen.queue}
               onClose={close}
             />
@@ -82,7 +82,7 @@ function columnsOf(choose: (choice: Choice) => void): Column<Queue>[] {
       {queue.deadLetters > 0 && (
         <button
           type="button"
-          onClick={() => choose({ queue, action: "send-back" })}
+          onClick={() => choose({ queue, action: "redrive" })}
         >
           Send back…
         </button>
@@ -130,13 +130,13 @@ interface DialogProps {
   onClose: () => void;
 }
 
-function SendBackDialog(
+function RedriveDialog(
   { onClose, queue: { deadLetters, name, topic } }: DialogProps,
 ): JSX.Element {
-  const [rest, setRest] = useState<SentBack | null>(null);
+  const [rest, setRest] = useState<RedriveResult | null>(null);
   const send = async () => {
-    const path = apiPath(["topics", topic, "queues", name, "send-back"]);
-    const result = await request<SentBack>(path, { method: "POST" });
+    const path = apiPath(["topics", topic, "queues", name, "redrive"]);
+    const result = await request<RedriveResult>(path, { method: "POST" });
     if (result.left + result.deleted === 0) onClose();
     else setRest(result);
   };

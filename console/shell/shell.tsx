@@ -109,7 +109,7 @@ function Unreachable(
   { cluster: { error, value } }: { cluster: Polled<Cluster> },
 ): JSX.Element | null {
   if (error === null || (value === null && error.code !== "unreachable")) return null;
-  const others = value?.nodes.filter(({ id, isLive }) => isLive && id !== value.answeredBy) ?? [];
+  const others = value?.nodes.filter(({ id, isLive }) => isLive && id !== value.servedBy) ?? [];
   return (
     <div class="unreachable">
       <Remark isWarning>

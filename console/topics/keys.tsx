@@ -17,7 +17,7 @@ import {
   Loading,
   SearchField,
   Table,
-  usePlace,
+  useRoute,
 } from "../ui/mod.ts";
 
 const REFRESH_MS = 1000;
@@ -26,7 +26,7 @@ const VALUE_CHARACTERS = 200;
 
 /** See above. */
 export function Keys({ topic: { name } }: { topic: TopicDetails }): JSX.Element {
-  const { query } = usePlace();
+  const { query } = useRoute();
   const search = query.get("search") ?? "";
   const after = query.get("after") ?? undefined;
   const path = ["topics", name, "keys"];

@@ -19,14 +19,14 @@ import {
   Input,
   linkTo,
   ListView,
-  NothingVisible,
+  NoneAuthorized,
   rate,
   Select,
   span,
 } from "../ui/mod.ts";
 
 /** See above. */
-export function TopicsPage({ seesAll }: { seesAll: boolean }): JSX.Element {
+export function TopicsPage({ canDescribeAll }: { canDescribeAll: boolean }): JSX.Element {
   const [isCreating, setCreating] = useState(false);
   const history = useContext(HistoryContext);
   const source = useMemo(() => ({
@@ -66,13 +66,13 @@ export function TopicsPage({ seesAll }: { seesAll: boolean }): JSX.Element {
           <Icon name="plus" />New topic
         </button>
       }
-      whenEmpty={seesAll
+      whenEmpty={canDescribeAll
         ? (
           <Empty title="No topics yet">
             <p>A topic is created when a client first writes to it, or by the button above.</p>
           </Empty>
         )
-        : <NothingVisible what="topics" />}
+        : <NoneAuthorized what="topics" />}
     >
       {isCreating && (
         <CreateTopicDialog

@@ -10,7 +10,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { apiPath, asRequestError, request } from "../api/mod.ts";
 import { Icon } from "./icons.tsx";
 import { Remark } from "./notices.tsx";
-import { go, linkTo } from "./place.ts";
+import { go, linkTo } from "./route.ts";
 
 /** What a dialog shows. */
 export interface DialogProps {

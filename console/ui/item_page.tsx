@@ -7,7 +7,7 @@
 import type { ComponentChildren, JSX } from "preact";
 import type { Polled } from "../api/mod.ts";
 import { Failure, Loading, Outdated } from "./notices.tsx";
-import { linkTo } from "./place.ts";
+import { linkTo } from "./route.ts";
 
 /** See above. */
 export function ItemPage<T>(

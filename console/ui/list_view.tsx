@@ -10,7 +10,7 @@ import { SearchField, Select } from "./controls.tsx";
 import { count } from "./format.ts";
 import { titleOf } from "./item_page.tsx";
 import { Empty, Failure, Loading } from "./notices.tsx";
-import { go, linkTo, usePlace } from "./place.ts";
+import { go, linkTo, useRoute } from "./route.ts";
 import type { Column } from "./table.tsx";
 import { VirtualTable } from "./virtual_table.tsx";
 
@@ -29,7 +29,7 @@ export interface ListViewProps<Page extends ListPage, Item> {
   /** The button that creates one. */
   button?: JSX.Element;
   /** The first one isn't created here. Until there is one, there is nothing to search and no button. */
-  isFirstMadeElsewhere?: boolean;
+  isCreatedExternally?: boolean;
   /** What to show if there are none. */
   whenEmpty: JSX.Element;
   /** An open dialog. */
@@ -40,9 +40,9 @@ export interface ListViewProps<Page extends ListPage, Item> {
 export function ListView<Page extends ListPage, Item extends { name: string }>(
   props: ListViewProps<Page, Item>,
 ): JSX.Element {
-  const { button, children, columns, isFirstMadeElsewhere, one, remarks, source } = props;
+  const { button, children, columns, isCreatedExternally, one, remarks, source } = props;
   const { path } = source;
-  const { query } = usePlace();
+  const { query } = useRoute();
   const search = query.get("search") ?? "";
   const sort = query.get("sort") ?? "";
   const { list, refresh } = usePagedList(source, { search, sort });
@@ -55,7 +55,7 @@ export function ListView<Page extends ListPage, Item extends { name: string }>(
       <header class="page-head">
         <h1>{title}</h1>
         {list.total !== null && <span class="quiet">{count(list.total)}</span>}
-        {(hasItems || !isFirstMadeElsewhere) && (
+        {(hasItems || !isCreatedExternally) && (
           <span class="actions">
             {source.orders !== undefined && (
               <Select

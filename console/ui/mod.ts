@@ -13,7 +13,7 @@ export * from "./icons.tsx";
 export * from "./item_page.tsx";
 export * from "./list_view.tsx";
 export * from "./notices.tsx";
-export * from "./place.ts";
+export * from "./route.ts";
 export * from "./position.tsx";
 export * from "./table.tsx";
 export * from "./virtual_table.tsx";

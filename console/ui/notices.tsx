@@ -22,7 +22,7 @@ export function Empty(
 }
 
 /** A list is empty for somebody who may not see everything. */
-export function NothingVisible({ what }: { what: string }): JSX.Element {
+export function NoneAuthorized({ what }: { what: string }): JSX.Element {
   return (
     <Empty title={`There are no ${what} that you may see`}>
       <p>An administrator can grant you the right to.</p>

@@ -6,8 +6,8 @@
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { OPERATIONS, RESOURCES } from "../../server/common/rights.ts";
-import { apiPath, asRequestError, request, type Right, usePolled, type User } from "../api/mod.ts";
+import { OPERATIONS, RESOURCES } from "../../server/common/acls.ts";
+import { apiPath, asRequestError, request, type AclBinding, usePolled, type User } from "../api/mod.ts";
 import {
   DeleteDialog,
   Dialog,
@@ -19,7 +19,7 @@ import {
   Select,
   Table,
 } from "../ui/mod.ts";
-import { isSame, rightOf, targetText } from "./rights.ts";
+import { isSame, aclEntryOf, targetText } from "./acls.ts";
 
 const REFRESH_MS = 10_000;
 
@@ -29,7 +29,7 @@ export function UserPage({ name }: { name: string }): JSX.Element {
   const [dialog, setDialog] = useState<"password" | "remove" | null>(null);
   const [problem, setProblem] = useState<string | null>(null);
   const close = () => setDialog(null);
-  const changeRights = async (change: { add?: Right[]; remove?: Right[] }) => {
+  const alterAcls = async (change: { add?: AclBinding[]; remove?: AclBinding[] }) => {
     try {
       await request(apiPath(["users", name, "rights"]), { method: "POST", body: change });
       setProblem(null);
@@ -52,8 +52,8 @@ export function UserPage({ name }: { name: string }): JSX.Element {
       {({ rights }) => (
         <div class="scroll">
           {problem !== null && <Remark isWarning>{problem}</Remark>}
-          <Rights rights={rights} onRemove={(right) => void changeRights({ remove: [right] })} />
-          <NewRight rights={rights} onAdd={(right) => void changeRights({ add: [right] })} />
+          <Rights rights={rights} onRemove={(right) => void alterAcls({ remove: [right] })} />
+          <NewAcl rights={rights} onAdd={(right) => void alterAcls({ add: [right] })} />
           {dialog === "password" && <PasswordDialog name={name} onClose={close} />}
           {dialog === "remove" && (
             <DeleteDialog
@@ -72,10 +72,10 @@ export function UserPage({ name }: { name: string }): JSX.Element {
 }
 
 function Rights(
-  { onRemove, rights }: { rights: readonly Right[]; onRemove: (right: Right) => void },
+  { onRemove, rights }: { rights: readonly AclBinding[]; onRemove: (right: AclBinding) => void },
 ): JSX.Element {
   if (rights.length === 0) return <p class="quiet">This user may do nothing yet.</p>;
-  const revoke = (right: Right) => (
+  const revoke = (right: AclBinding) => (
     <button
       type="button"
       class="plain icon-only"
@@ -98,13 +98,13 @@ function Rights(
   );
 }
 
-function NewRight(
-  { onAdd, rights }: { rights: readonly Right[]; onAdd: (right: Right) => void },
+function NewAcl(
+  { onAdd, rights }: { rights: readonly AclBinding[]; onAdd: (right: AclBinding) => void },
 ): JSX.Element {
-  const [operation, setOperation] = useState<Right["operation"]>("read");
-  const [resource, setResource] = useState<Right["resource"]>("topic");
+  const [operation, setOperation] = useState<AclBinding["operation"]>("read");
+  const [resource, setResource] = useState<AclBinding["resource"]>("topic");
   const [name, setName] = useState("");
-  const right = rightOf(operation, resource, name);
+  const right = aclEntryOf(operation, resource, name);
   const add = (event: Event) => {
     event.preventDefault();
     onAdd(right);

@@ -9,7 +9,7 @@ import type { JSX } from "preact";
 import { useRef, useState } from "preact/hooks";
 import { apiPath, request, type UserPage } from "../api/mod.ts";
 import { Dialog, Empty, Field, go, Icon, Input, linkTo, ListView, Select } from "../ui/mod.ts";
-import { COMMON_RIGHTS, rightsText } from "./rights.ts";
+import { COMMON_ACLS, aclsText } from "./acls.ts";
 
 /** Its rights are those of everybody who hasn't logged in. */
 const ANONYMOUS = "anonymous";
@@ -22,7 +22,7 @@ export function UsersPage(): JSX.Element {
     <ListView
       source={SOURCE}
       one="user"
-      columns={[["May", ({ rights }) => rightsText(rights)]]}
+      columns={[["May", ({ rights }) => aclsText(rights)]]}
       remarks={({ canLogIn, name }) =>
         !canLogIn && (
           <span class="quiet">
@@ -34,7 +34,7 @@ export function UsersPage(): JSX.Element {
           <Icon name="plus" />New user
         </button>
       }
-      isFirstMadeElsewhere
+      isCreatedExternally
       whenEmpty={
         <Empty title="Everybody has full access">
           <p>
@@ -74,7 +74,7 @@ function CreateUserDialog(
       await request(apiPath(["users", name]), { method: "PUT", headers, body: { password } });
       created.current = name;
     }
-    const add = COMMON_RIGHTS[may]!;
+    const add = COMMON_ACLS[may]!;
     if (add.length > 0) {
       await request(apiPath(["users", name, "rights"]), { method: "POST", body: { add } });
     }
@@ -95,7 +95,7 @@ function CreateUserDialog(
         />
       </Field>
       <Field label="May" hint="You can choose single topics afterwards.">
-        <Select options={Object.keys(COMMON_RIGHTS)} value={may} onChange={setMay} />
+        <Select options={Object.keys(COMMON_ACLS)} value={may} onChange={setMay} />
       </Field>
     </Dialog>
   );

@@ -255,7 +255,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value | humanize }} jobs of {{ $labels.topic }} were dead-lettered in {{ $labels.queue }}"
-          description: "The headers of the dead letters say why. Fix the cause, then `walrus cli queues send-back`."
+          description: "The headers of the dead letters say why. Fix the cause, then `walrus cli queues redrive`."
           runbook: "OPERATIONS.md: Jobs wait in a queue"
 
       - alert: WalrusQueueLostMessages

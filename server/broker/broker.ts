@@ -5,11 +5,11 @@
  * @module
  */
 
-import type { CommittedPosition } from "../cursors/mod.ts";
-import type { GroupCoordinator } from "../groups/mod.ts";
-import type { TransactionCalls, TransactionCoordinator } from "../transactions/mod.ts";
-import type { Tables } from "../tables/mod.ts";
-import type { Queues } from "../queues/mod.ts";
+import type { CommittedGroupOffset } from "../features/groups/offsets/mod.ts";
+import type { GroupCoordinator } from "../features/groups/mod.ts";
+import type { TransactionCalls, TransactionCoordinator } from "../features/transactions/mod.ts";
+import type { Tables } from "../features/compaction/key_lookup/mod.ts";
+import type { Queues } from "../features/queues/mod.ts";
 import type { ClusterBroker } from "./cluster_broker.ts";
 import type { TopicImports } from "./topic_imports.ts";
 import type { UserAdmin } from "./user_admin.ts";
@@ -20,7 +20,7 @@ export interface Groups extends GroupCalls {
   positionsOf(
     groupId: string,
     partitions: readonly string[] | null,
-  ): Promise<ReadonlyMap<string, CommittedPosition | Error>>;
+  ): Promise<ReadonlyMap<string, CommittedGroupOffset | Error>>;
 }
 
 type GroupCalls = Pick<
@@ -44,7 +44,7 @@ export type Transactions = Pick<
 >;
 
 /** What any node answers about transactions. */
-export type TransactionQuestions = Pick<
+export type TransactionQueries = Pick<
   TransactionCalls,
   "abort" | "abortHanging" | "describe" | "list" | "pendingOf" | "producers"
 >;
@@ -72,7 +72,7 @@ export interface Broker extends
     | "cursors"
     | "groups"
     | "imports"
-    | "isAway"
+    | "isNotServing"
     | "queues"
     | "tables"
     | "transactionCalls"
@@ -83,10 +83,10 @@ export interface Broker extends
    * Whether clients should use another node: this one starts, stops, or has lost contact for good. Most of its calls fail as
    * `unavailable`. ⛔ Disconnect clients that don't understand that.
    */
-  readonly isAway: boolean;
+  readonly isNotServing: boolean;
   readonly groups: Groups;
   readonly transactions: Transactions;
-  readonly transactionCalls: TransactionQuestions;
+  readonly transactionCalls: TransactionQueries;
   readonly tables: TableCalls;
   readonly imports: ImportCalls;
   readonly queues: QueueCalls;

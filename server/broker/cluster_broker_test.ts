@@ -6,7 +6,7 @@ import { type BrokerParts, ClusterBroker } from "./cluster_broker.ts";
 import {
   InvalidSettingError,
   MemoryBudget,
-  RefusedError,
+  RejectedError,
   UnavailableError,
   UnknownTopicError,
 } from "../common/mod.ts";
@@ -31,7 +31,7 @@ class Behind {
   readonly proposed: string[] = [];
   /** Commands that are committed, but not applied here yet. */
   news: Command[] = [];
-  isCutOff = false;
+  isNetworkIsolated = false;
   topicsVersion = 0;
   heard: number[] = [];
   readonly voters = [1, 2, 3];
@@ -49,14 +49,14 @@ class Behind {
         return topicsVersion();
       },
       propose: (command: Command) => {
-        if (this.isCutOff) return Promise.reject(new UnavailableError("no leader"));
+        if (this.isNetworkIsolated) return Promise.reject(new UnavailableError("no leader"));
         this.proposed.push(command.kind);
         this.#learn();
         this.state.apply(command, []);
         return Promise.resolve();
       },
       refresh: () => {
-        if (this.isCutOff) return Promise.reject(new UnavailableError("nobody answers"));
+        if (this.isNetworkIsolated) return Promise.reject(new UnavailableError("nobody answers"));
         this.#learn();
         return Promise.resolve();
       },
@@ -110,14 +110,14 @@ class Behind {
   }
 }
 
-const DELETE: Command = { kind: "deleteTopic", topic: "t", bornSegment: 1 };
+const DELETE: Command = { kind: "deleteTopic", topic: "t", topicEpoch: 1 };
 
 Deno.test("ClusterBroker.register() re-creates a topic when this node doesn't know yet that it was deleted", async () => {
   const node = new Behind();
   node.news = [DELETE];
   await node.broker.register("t");
   assert.deepEqual(node.proposed, ["createTopic"]);
-  assert.equal(node.state.partitions.get("t")?.bornSegment, 2);
+  assert.equal(node.state.partitions.get("t")?.topicEpoch, 2);
 });
 
 Deno.test("ClusterBroker.register() re-creates a topic that is deleted while its retention is updated", async () => {
@@ -137,7 +137,7 @@ Deno.test("ClusterBroker.register() proposes nothing for an existing topic, and 
   const node = new Behind();
   await node.broker.register("t");
   assert.deepEqual(node.proposed, []);
-  node.isCutOff = true;
+  node.isNetworkIsolated = true;
   await assert.rejects(node.broker.register("t"), UnavailableError);
 });
 
@@ -145,12 +145,12 @@ Deno.test("ClusterBroker.removeNode() refuses to give up a running node", async 
   const node = new Behind();
   node.heard = [1, 3];
   await assert.rejects(node.broker.removeNode(3, { acceptLoss: true }), (error: Error) => {
-    return error instanceof RefusedError && /node 3 is still running/.test(error.message);
+    return error instanceof RejectedError && /node 3 is still running/.test(error.message);
   });
   assert.deepEqual(node.proposed, []);
   await node.broker.removeNode(3, { acceptLoss: false });
   await node.broker.removeNode(2, { acceptLoss: true });
-  assert.deepEqual(node.proposed, ["drainNode", "giveUpNode"]);
+  assert.deepEqual(node.proposed, ["drainNode", "declareNodeLost"]);
 });
 
 Deno.test("ClusterBroker.removeNode() hears a majority before it takes a node for gone", async () => {
@@ -165,7 +165,7 @@ Deno.test("ClusterBroker.removeNode() says what to do when a majority is gone", 
   const node = new Behind();
   node.voters.pop();
   node.heard = [1];
-  node.isCutOff = true;
+  node.isNetworkIsolated = true;
   for (const acceptLoss of [false, true]) {
     await assert.rejects(node.broker.removeNode(2, { acceptLoss }), (error: Error) => {
       assert.match(
@@ -224,7 +224,7 @@ Deno.test("ClusterBroker.put() says why a topic can't be created", async () => {
   const values = [new Uint8Array(1)];
   const node = new Behind({ isAutoCreateForText: true });
   await assert.rejects(node.broker.put("__consumer_offsets", values), InvalidSettingError);
-  node.isCutOff = true;
+  node.isNetworkIsolated = true;
   await assert.rejects(node.broker.put("new", values), UnavailableError);
 });
 

@@ -1,12 +1,12 @@
 /**
  * Moves the backup to a new folder of the bucket. With this an administrator says which of two clusters with the same id
- * is the real one (`server/bucket/claims.ts`).
+ * is the real one (`server/features/backup/claims.ts`).
  *
  * @module
  */
 
 import type { Logger, Random } from "../../world/mod.ts";
-import { RefusedError } from "../common/mod.ts";
+import { RejectedError } from "../common/mod.ts";
 import { backupFolderOf, type Metadata } from "../metadata/mod.ts";
 import type { StatusParts } from "../reports/mod.ts";
 
@@ -20,7 +20,7 @@ export interface MovedBackup {
  * Ends a conflict, and begins a new folder. The planner then closes the old folder, so that no cluster deletes there,
  * and the bucket copies the stored segments from it. This doesn't wait for either.
  *
- * @throws {RefusedError} if the node has no bucket, or the backup has moved at the same time.
+ * @throws {RejectedError} if the node has no bucket, or the backup has moved at the same time.
  * @throws {UnavailableError | OutcomeUnknownError} without a majority.
  */
 export async function moveBackup(
@@ -33,7 +33,7 @@ export async function moveBackup(
   },
 ): Promise<MovedBackup> {
   if (node.bucket() === null) {
-    throw new RefusedError("this node has no backup: start the nodes with --bucket first");
+    throw new RejectedError("this node has no backup: start the nodes with --bucket first");
   }
   await metadata.refresh();
   const previousFolder = backupFolderOf(metadata.state, clusterId);

@@ -5,7 +5,7 @@
  */
 
 import type { RaftNode } from "../../raft/mod.ts";
-import { RefusedError, UnavailableError } from "../common/mod.ts";
+import { RejectedError, UnavailableError } from "../common/mod.ts";
 import type { Metadata } from "../metadata/mod.ts";
 
 /** What the changes need. */
@@ -26,19 +26,19 @@ export class NodeAdmin {
   /** See `ClusterBroker.removeNode()`. */
   async remove(id: number, { acceptLoss }: { acceptLoss: boolean }): Promise<void> {
     const { isLive, metadata } = this.#parts;
-    const kind = acceptLoss ? "giveUpNode" as const : "drainNode" as const;
+    const kind = acceptLoss ? "declareNodeLost" as const : "drainNode" as const;
     try {
       // A node that has just stood still hears nobody. That says nothing about the others.
       if (acceptLoss) await metadata.refresh();
       if (acceptLoss && isLive(id)) {
-        throw new RefusedError(
+        throw new RejectedError(
           `node ${id} is still running and knows what it has stored: ` +
             `stop it for good first, or remove it without accept-loss`,
         );
       }
       await metadata.propose({ kind, id });
     } catch (error) {
-      if (error instanceof UnavailableError) this.#mustHearMajority(id);
+      if (error instanceof UnavailableError) this.#mustReachMajority(id);
       throw error;
     }
   }
@@ -53,7 +53,7 @@ export class NodeAdmin {
    * If a majority of voters is out of reach, no node can be removed. @throws {UnavailableError} that says so, and what
    * to do.
    */
-  #mustHearMajority(removed: number): void {
+  #mustReachMajority(removed: number): void {
     const { isLive, raft } = this.#parts;
     const { voters } = raft.status.config;
     const missing = voters.filter((id) => !isLive(id));

@@ -16,7 +16,7 @@ import {
   REPLICATION_FACTOR_MAX,
   UnknownTopicError,
 } from "../common/mod.ts";
-import { CURSORS_TOPIC } from "../cursors/mod.ts";
+import { INTERNAL_OFFSETS_TOPIC } from "../features/groups/offsets/mod.ts";
 import {
   isInternal,
   type Metadata,
@@ -79,7 +79,7 @@ export class Reassignments {
    * Resolves when the target is committed. Segments follow in the background.
    *
    * @throws {UnknownTopicError | InvalidReplicationFactorError | InvalidAssignmentError} Nothing has changed.
-   * @throws {RefusedError} if another client has reassigned or deleted the topic meanwhile.
+   * @throws {RejectedError} if another client has reassigned or deleted the topic meanwhile.
    */
   async begin(name: string, { assignments, replicationFactor }: ReassignmentTarget): Promise<void> {
     const { metadata } = this.#parts;
@@ -96,7 +96,7 @@ export class Reassignments {
     await metadata.propose({
       kind: "reassignTopic",
       topic: topic.name,
-      bornSegment: topic.bornSegment,
+      topicEpoch: topic.topicEpoch,
       expectedReassignments: topic.reassignments,
       replicationFactor,
       assignments: changed,
@@ -120,7 +120,7 @@ export class Reassignments {
         const progress = reassignments > 0 ? this.#progressOf(partition) : null;
         if (progress !== null) inProgress.push(progress);
       });
-      const topic = name === CURSORS_TOPIC ? KAFKA_OFFSETS_TOPIC : name;
+      const topic = name === INTERNAL_OFFSETS_TOPIC ? KAFKA_OFFSETS_TOPIC : name;
       reports.push({ topic, replicationFactor, assignedPartitions, inProgress });
     }
     return reports;
@@ -129,7 +129,7 @@ export class Reassignments {
   #find(name: string): TopicInfo | undefined {
     if (isInternal(name)) return undefined;
     const { topics } = this.#parts.metadata.state;
-    return topics.get(name === KAFKA_OFFSETS_TOPIC ? CURSORS_TOPIC : name);
+    return topics.get(name === KAFKA_OFFSETS_TOPIC ? INTERNAL_OFFSETS_TOPIC : name);
   }
 
   #mustBePossible({ name, replicationFactor: present, settings }: TopicInfo, factor: number): void {

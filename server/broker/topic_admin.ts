@@ -10,17 +10,17 @@
  * @module
  */
 
-import { roomIn } from "../quotas/mod.ts";
+import { capacityIn } from "../quotas/mod.ts";
 import { type Clock, type Logger, sleep } from "../../world/mod.ts";
 import {
-  affordablePartitions,
+  partitionsMaxForMemory,
   DURABILITY,
   InvalidPartitionsError,
   InvalidReplicationFactorError,
   InvalidSettingError,
   OffsetOutOfRangeError,
   PARTITIONS_MAX,
-  RefusedError,
+  RejectedError,
   REPLICATION_FACTOR_MAX,
   type SettingChanges,
   ShareFullError,
@@ -32,7 +32,7 @@ import {
   type Command,
   type CommandOf,
   type FirstNodes,
-  firstOffsetOf,
+  logStartOffsetOf,
   isCompacted,
   isFolded,
   isInternal,
@@ -142,7 +142,7 @@ export class TopicAdmin {
       await this.#change(known, settings);
       if (count > known.partitions.length) await this.#add(known, count);
       const now = this.#known(topic);
-      if (now?.bornSegment === known.bornSegment && now.partitions.length >= count) return;
+      if (now?.topicEpoch === known.topicEpoch && now.partitions.length >= count) return;
     }
   }
 
@@ -200,12 +200,12 @@ export class TopicAdmin {
     const known = await this.#mustFind(topic);
     if (count <= known.partitions.length) throw tooFew(known, count);
     mustBePossible(count);
-    if (validateOnly) return this.#mustHaveRoom(known, count - known.partitions.length);
+    if (validateOnly) return this.#mustHaveCapacity(known, count - known.partitions.length);
     // If another client adds some first, the command does nothing.
     for (let now: TopicInfo | undefined = known; now.partitions.length < count;) {
       await this.#add(now, count, assigned);
       now = this.#known(topic);
-      if (now?.bornSegment !== known.bornSegment) throw new UnknownTopicError(topic);
+      if (now?.topicEpoch !== known.topicEpoch) throw new UnknownTopicError(topic);
     }
   }
 
@@ -224,13 +224,13 @@ export class TopicAdmin {
   async delete(topic: string, topicId: string | null): Promise<void> {
     const known = await this.#asOfNow(topic);
     if (known === undefined || isInternal(topic) || !this.#isMeant(known, topicId)) return;
-    await this.#propose({ kind: "deleteTopic", topic, bornSegment: known.bornSegment });
+    await this.#propose({ kind: "deleteTopic", topic, topicEpoch: known.topicEpoch });
   }
 
   /** Hides exactly what is before `offset`, at once. Returns the first offset that is left. */
   async deleteRecords(name: string, offset: number): Promise<number> {
     const partition = await this.#mustFindPartition(name);
-    if (offset > firstOffsetOf(partition)) {
+    if (offset > logStartOffsetOf(partition)) {
       // ⛔ Nothing that isn't committed: what comes later would be hidden, too. What is in sealed segments is, so this makes
       // room when all disks are full, and the partition has no leader that could say where it ends.
       const { baseOffset } = openSegmentOf(partition);
@@ -245,10 +245,10 @@ export class TopicAdmin {
       await this.#propose({ ...trim, firstOffset: offset });
       // The number of a folded range means fewer offsets after it was trimmed or unfolded.
       const now = this.#parts.metadata.state.partitions.get(name);
-      const isShort = now?.bornSegment === partition.bornSegment && firstOffsetOf(now) < offset;
+      const isShort = now?.topicEpoch === partition.topicEpoch && logStartOffsetOf(now) < offset;
       if (isFolded(entry) && isShort) return await this.deleteRecords(name, offset);
     }
-    return firstOffsetOf(this.#parts.metadata.state.partitions.get(name) ?? partition);
+    return logStartOffsetOf(this.#parts.metadata.state.partitions.get(name) ?? partition);
   }
 
   /**
@@ -305,7 +305,7 @@ export class TopicAdmin {
     if (partitions >= MANY_PARTITIONS) {
       while (clock.nowMs() < this.#busyUntilMs) {
         await sleep(clock, Math.ceil(this.#busyUntilMs - clock.nowMs()));
-        this.#mustHaveRoom(topic, partitions);
+        this.#mustHaveCapacity(topic, partitions);
       }
       this.#busyUntilMs = clock.nowMs() + partitions * MS_PER_PARTITION;
     }
@@ -315,7 +315,7 @@ export class TopicAdmin {
       await this.#propose(command).finally(() => this.#proposed -= partitions);
     } catch (error) {
       // Another client may have taken the room.
-      if (error instanceof RefusedError) this.#mustHaveRoom(topic, partitions);
+      if (error instanceof RejectedError) this.#mustHaveCapacity(topic, partitions);
       throw error;
     }
   }
@@ -323,21 +323,21 @@ export class TopicAdmin {
   /** The cluster's limit assumes 1 GiB. Nodes may have different budgets, so metadata can't check a lower one. */
   #mustHaveMemory({ name, owner }: Pick<TopicInfo, "name" | "owner">, count: number): void {
     const { memoryBytes, metadata: { state: { queues, shares, users } } } = this.#parts;
-    const max = affordablePartitions(memoryBytes);
+    const max = partitionsMaxForMemory(memoryBytes);
     const queuesProblem = queues.problemWithPartitions(name, count, max);
     if (queuesProblem !== null) throw new ShareFullError(queuesProblem);
     if (max >= shares.max || isInternal(name)) return;
     const total = shares.total + this.#proposed, used = shares.usedBy(owner) + this.#proposed;
     const hasOwnLimit = owner === "" ||
       (users.byName.get(owner)?.quota.partitions ?? null) !== null;
-    if (count <= (hasOwnLimit ? max - total : roomIn({ max, total, used }))) return;
+    if (count <= (hasOwnLimit ? max - total : capacityIn({ max, total, used }))) return;
     throw new ShareFullError(
       `${name} can't get ${count} more partitions: the cluster has ${total}, this node's memory allows ${max}, ` +
         "and a user has a share of that. Delete some, or raise --memory",
     );
   }
 
-  #mustHaveRoom(topic: Pick<TopicInfo, "name" | "owner">, partitions: number): void {
+  #mustHaveCapacity(topic: Pick<TopicInfo, "name" | "owner">, partitions: number): void {
     const problem = this.#parts.metadata.state.shareProblem(topic, partitions);
     if (problem !== null) throw new ShareFullError(problem);
     this.#mustHaveMemory(topic, partitions);
@@ -373,7 +373,7 @@ export class TopicAdmin {
     mustBePossible(partitions);
     if (!isInternal(topic)) mustBeNameForAll(topic);
     // Before the work: a client may ask again and again.
-    this.#mustHaveRoom({ name: topic, owner }, partitions);
+    this.#mustHaveCapacity({ name: topic, owner }, partitions);
     // No default may delete what the cluster keeps for itself, or dead letters.
     const isOwn = isInternal(topic) || settings[TOPIC_SETTINGS.acceptsDeadLetters.name] === "true";
     // ⛔ M10. In metadata "no limit" is the same as "not set", so a default retention would delete the restored copy.
@@ -392,9 +392,9 @@ export class TopicAdmin {
   }
 
   async #add(topic: TopicInfo, count: number, assigned?: Assignments): Promise<void> {
-    const { bornSegment, name, replicationFactor, partitions: { length: from } } = topic;
+    const { topicEpoch, name, replicationFactor, partitions: { length: from } } = topic;
     mustBePossible(count);
-    this.#mustHaveRoom(topic, count - from);
+    this.#mustHaveCapacity(topic, count - from);
     const partitions = this.#parts.placeFirst({
       assigned: assigned?.slice(from - count),
       name,
@@ -402,7 +402,7 @@ export class TopicAdmin {
       replicationFactor,
       topic,
     });
-    const command = { kind: "addPartitions" as const, topic: name, bornSegment, from, partitions };
+    const command = { kind: "addPartitions" as const, topic: name, topicEpoch, from, partitions };
     await this.#proposeInShare(command, topic, count - from);
     if (!isCompacted(topic)) return;
     const fields = { topic: name, from, to: count };
@@ -415,11 +415,11 @@ export class TopicAdmin {
     { validateOnly }: ChangeOptions = {},
   ): Promise<void> {
     mustBeInSync(requested, this.#parts.metadata.state.replicasFor(topic.replicationFactor));
-    const { bornSegment, name, settings: before } = topic;
+    const { topicEpoch, name, settings: before } = topic;
     const settings = withSettings(before, requested);
     mustBeConsistent(settings);
     if (validateOnly || !changesSettings(before, requested)) return;
-    await this.#propose({ kind: "changeSettings", topic: name, bornSegment, before, settings });
+    await this.#propose({ kind: "changeSettings", topic: name, topicEpoch, before, settings });
   }
 }
 

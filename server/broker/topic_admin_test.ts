@@ -103,7 +103,7 @@ Deno.test("TopicAdmin.register() adds partitions to the topic that took the name
   const { admin, node, state } = setUp();
   await admin.register("t");
   node.before = () => {
-    state.apply({ kind: "deleteTopic", topic: "t", bornSegment: 1 }, []);
+    state.apply({ kind: "deleteTopic", topic: "t", topicEpoch: 1 }, []);
   };
   await admin.register("t", spec(2));
   assert.deepEqual([...state.partitions.keys()], ["t", "t/1"]);
@@ -114,12 +114,12 @@ Deno.test("TopicAdmin.addPartitions() adds the rest if another client was faster
   await admin.register("t");
   const partitions = [{ leader: 1, replicas: [1] }];
   node.before = () => {
-    state.apply({ kind: "addPartitions", topic: "t", bornSegment: 1, from: 1, partitions }, []);
+    state.apply({ kind: "addPartitions", topic: "t", topicEpoch: 1, from: 1, partitions }, []);
   };
   await admin.addPartitions("t", 5);
   assert.equal(state.topics.get("t")!.partitions.length, 5);
   node.before = () => {
-    state.apply({ kind: "deleteTopic", topic: "t", bornSegment: 1 }, []);
+    state.apply({ kind: "deleteTopic", topic: "t", topicEpoch: 1 }, []);
   };
   await assert.rejects(admin.addPartitions("t", 6), UnknownTopicError);
 });
@@ -151,17 +151,17 @@ Deno.test("TopicAdmin.find() creates topics only if the node may, and no interna
   );
   assert.equal(await setUp({ autoCreatePartitions: 0 }).admin.find("t", create), undefined);
   assert.equal(await setUp().admin.find("t"), undefined);
-  assert.equal(await setUp().admin.find("$cursors", create), undefined);
+  assert.equal(await setUp().admin.find("$offsets", create), undefined);
 });
 
 Deno.test("TopicAdmin keeps the cluster's own topics from clients", async () => {
   const { admin, proposed } = setUp();
-  await admin.register("$cursors", spec(1));
-  assert.equal(await admin.find("$cursors"), undefined);
-  await admin.delete("$cursors", null);
-  await assert.rejects(admin.addPartitions("$cursors", 2), UnknownTopicError);
-  await assert.rejects(admin.changeSettings("$cursors", {}), UnknownTopicError);
-  await assert.rejects(admin.deleteRecords("$cursors", 1), UnknownTopicError);
+  await admin.register("$offsets", spec(1));
+  assert.equal(await admin.find("$offsets"), undefined);
+  await admin.delete("$offsets", null);
+  await assert.rejects(admin.addPartitions("$offsets", 2), UnknownTopicError);
+  await assert.rejects(admin.changeSettings("$offsets", {}), UnknownTopicError);
+  await assert.rejects(admin.deleteRecords("$offsets", 1), UnknownTopicError);
   assert.deepEqual(proposed, ["createTopic"]);
 });
 
@@ -181,7 +181,7 @@ Deno.test("TopicAdmin.changeSettings() keeps what another client changes at the 
   // Another node has read the same settings, and its command is applied first.
   node.before = () => {
     const settings = { ...before, "retention.ms": "7", "segment.bytes": "1048576", a: "2", c: "2" };
-    state.apply({ kind: "changeSettings", topic: "t", bornSegment: 1, before, settings }, []);
+    state.apply({ kind: "changeSettings", topic: "t", topicEpoch: 1, before, settings }, []);
   };
   await admin.changeSettings("t", {
     "retention.entries": "9",
@@ -200,7 +200,7 @@ Deno.test("TopicAdmin.deleteRecords() hides exactly what it names, and nothing t
   assert.equal(await admin.deleteRecords("t/1", 7), 7);
   assert.equal(await admin.deleteRecords("t/1", 3), 7);
   await assert.rejects(admin.deleteRecords("t/1", 11), OffsetOutOfRangeError);
-  assert.deepEqual([...state.partitions.values()].map((one) => one.hiddenBefore), [0, 7]);
+  assert.deepEqual([...state.partitions.values()].map((one) => one.deleteRecordsOffset), [0, 7]);
 });
 
 Deno.test("TopicAdmin counts partitions for who creates a topic, and says so when the share is full", async () => {

@@ -21,7 +21,7 @@ export interface TopicView {
   readonly state: ClusterNodes;
   readonly topicId: string;
   readonly isUsable: (node: number) => boolean;
-  /** See `CutOff`. */
+  /** See `IsolationDetector`. */
   readonly assumedLeader: number | null;
 }
 

@@ -20,10 +20,10 @@ import {
   RecordReader,
 } from "../../storage/mod.ts";
 import { type Clock, type Random, sleep, type Timer } from "../../world/mod.ts";
-import { OutcomeUnknownError, RefusedError, TopicExistsError } from "../common/mod.ts";
-import { addGap } from "../compaction/cleaner.ts";
-import { LOG_OFFSETS_MAX } from "../compaction/plan.ts";
-import { decodeBatchHeader, isTimestamp, plainBatch } from "../messages/mod.ts";
+import { OutcomeUnknownError, RejectedError, TopicExistsError } from "../common/mod.ts";
+import { addGap } from "../features/compaction/cleaner.ts";
+import { LOG_OFFSETS_MAX } from "../features/compaction/plan.ts";
+import { decodeBatchHeader, isTimestamp, plainBatch } from "../records/mod.ts";
 import {
   type CommandOf,
   isInternal,
@@ -92,13 +92,13 @@ export class TopicImports {
       .filter((name) => (parseSegmentLogName(name)?.generation ?? 0) >= GENERATION_MIN);
   }
 
-  /** Returns the id. @throws {TopicExistsError | RefusedError} */
+  /** Returns the id. @throws {TopicExistsError | RejectedError} */
   async begin(topic: string, spec: NewTopic, { owner = "" }: Owned = {}): Promise<number> {
     const { admin, clock, metadata, nodeId, random } = this.#parts;
     await metadata.refresh();
     if (metadata.state.topics.has(topic) || isInternal(topic)) throw new TopicExistsError(topic);
     if (this.#imports.size >= IMPORTS_MAX) {
-      throw new RefusedError(`node ${nodeId} has ${IMPORTS_MAX} imports: wait, or ask another one`);
+      throw new RejectedError(`node ${nodeId} has ${IMPORTS_MAX} imports: wait, or ask another one`);
     }
     const creation = admin.creation(topic, {
       ...spec,
@@ -122,7 +122,7 @@ export class TopicImports {
    * Adds records behind those before. A partition begins at its first message and ends with its last one: clients would
    * stand before a gap at the end. Without any message, it ends behind its last records. A failure ends the import.
    *
-   * @throws {RefusedError | DiskFullError}
+   * @throws {RejectedError | DiskFullError}
    */
   async append(id: number, records: ImportedRecords): Promise<void> {
     const running = this.#mustFind(id);
@@ -144,14 +144,14 @@ export class TopicImports {
     const { creation } = running, partition = running.partitions[index];
     const counts = countRecords(bytes);
     if (partition === undefined || counts === null) {
-      throw new RefusedError(`these are no records for a partition of ${creation.topic}`);
+      throw new RejectedError(`these are no records for a partition of ${creation.topic}`);
     }
     if (offset + counts.entryCount > OFFSET_MAX) {
-      throw new RefusedError(`records at offset ${offset} end above the limit of ${OFFSET_MAX}`);
+      throw new RejectedError(`records at offset ${offset} end above the limit of ${OFFSET_MAX}`);
     }
     // An empty request keeps the import alive, and may come at any time.
     if (counts.count > 0 && running.appending.has(index)) {
-      throw new RefusedError(`partition ${index} has a request in flight: wait for its response`);
+      throw new RejectedError(`partition ${index} has a request in flight: wait for its response`);
     }
     const { crc32c, segmentBytes, store } = this.#parts, { logs } = partition;
     const bytesMax = segmentBytesOf(creation, segmentBytes);
@@ -173,12 +173,12 @@ export class TopicImports {
     }
   }
 
-  /** Creates the topic. @throws {RefusedError} */
+  /** Creates the topic. @throws {RejectedError} */
   async finish(id: number): Promise<void> {
     const { clock, metadata, nodeId: node } = this.#parts;
     const running = this.#mustFind(id), { creation, nodeEpoch, partitions } = running;
     if (running.appending.size > 0) {
-      throw new RefusedError(`import ${id} has a request in flight: wait for its response`);
+      throw new RejectedError(`import ${id} has a request in flight: wait for its response`);
     }
     running.timer!.cancel();
     running.timer = null;
@@ -200,7 +200,7 @@ export class TopicImports {
           await metadata.propose(command);
           return void this.#imports.delete(id);
         } catch (error) {
-          if (error instanceof RefusedError) throw error;
+          if (error instanceof RejectedError) throw error;
           await sleep(clock, RETRY_MS);
         }
       }
@@ -224,7 +224,7 @@ export class TopicImports {
   #mustFind(id: number): Import {
     const running = this.#imports.get(id);
     if (running !== undefined && running.timer !== null) return running;
-    throw new RefusedError(
+    throw new RejectedError(
       `node ${this.#parts.nodeId} has no import ${id}: begin again, and send all requests to one node`,
     );
   }
@@ -260,7 +260,7 @@ interface LogPart {
  *
  * @param options.bytesMax A last log with this many payload bytes takes no further request.
  * @param options.logsLeft How many more logs the import may have.
- * @throws {RefusedError}
+ * @throws {RejectedError}
  */
 function* splitIntoLogs(
   { bytes, offset }: Pick<ImportedRecords, "bytes" | "offset">,
@@ -273,21 +273,21 @@ function* splitIntoLogs(
 ): Generator<LogPart> {
   const newPart = () => ({ isNewLog: true, records: new RecordBatchBuilder(), timestampMsMax: -1 });
   const { logs } = partition, last = logs.at(-1);
-  const hasRoom = last !== undefined && last.log.payloadBytes < bytesMax;
-  let part: LogPart = hasRoom
+  const hasCapacity = last !== undefined && last.log.payloadBytes < bytesMax;
+  let part: LogPart = hasCapacity
     ? { ...newPart(), isNewLog: false, timestampMsMax: last.timestampMsMax }
     : newPart();
   // Until its first message, a partition can begin anywhere.
   let isEmpty = last === undefined;
   let end = logs.reduce((sum, { log }) => sum + log.endOffset, isEmpty ? 0 : partition.baseOffset);
-  let logStart = hasRoom ? end - last.log.endOffset : end;
+  let logStart = hasCapacity ? end - last.log.endOffset : end;
   for (const reader = new RecordReader(bytes); reader.next(); offset += reader.offsets) {
     if (reader.isBlank) continue;
     const header = decodeBatchHeader(reader.payload());
     const isRight = reader.isBatch && header.lastOffsetDelta + 1 === reader.offsets &&
       header.lengthBytes === reader.end - reader.start && !header.isControl &&
       isTimestamp(header.maxTimestampMs);
-    if (!isRight || offset < end) throw new RefusedError(`the batch at ${offset} doesn't fit`);
+    if (!isRight || offset < end) throw new RejectedError(`the batch at ${offset} doesn't fit`);
     if (isEmpty) logStart = end = partition.baseOffset = offset;
     isEmpty = false;
     if (offset - end > logsLeft * LOG_OFFSETS_MAX) throw tooManySegments();
@@ -308,8 +308,8 @@ function* splitIntoLogs(
   else if (part.records.count > 0) yield part;
 }
 
-function tooManySegments(): RefusedError {
-  return new RefusedError(
+function tooManySegments(): RejectedError {
+  return new RejectedError(
     `an import has at most ${SEGMENTS_MAX} segments of at most ${LOG_OFFSETS_MAX} offsets: ` +
       `raise segment.bytes, or leave smaller gaps`,
   );

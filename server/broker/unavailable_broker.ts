@@ -13,7 +13,7 @@ import type { PartitionChooser } from "./partition_chooser.ts";
 export function unavailableBroker(reason: string): Broker {
   const error = new UnavailableError(reason);
   return refusing<Broker>(error, {
-    isAway: true,
+    isNotServing: true,
     groups: refusing(error),
     transactions: refusing(error),
     transactionCalls: refusing(error),
@@ -39,8 +39,8 @@ export function unavailableBroker(reason: string): Broker {
       postpone: () => () => {},
       startOffset: () => 0,
     }),
-    askForEnds: () => ANSWERED, // `nothingFrom` says nothing that it could confirm
-    nothingFrom: () => null,
+    confirmLeadership: () => ANSWERED, // `emptyFetchFrom` says nothing that it could confirm
+    emptyFetchFrom: () => null,
     zoneFetch: () => null,
     growth: () => ({ done: Promise.resolve(), cancel: () => {} }),
   });
@@ -88,7 +88,7 @@ export function localReadsOnlyBroker(
   const refusing = unavailableBroker(`${reason.replace(/\.$/, "")}; connect to another node`);
   return Object.assign(refusing, {
     ...Object.fromEntries(LOCAL_READS.map((name) => [name, broker[name].bind(broker)])),
-    isAway: !isAlone,
+    isNotServing: !isAlone,
     partitions: broker.partitions,
     describeTopic: (topic: string) => broker.describeTopic(topic),
   });

@@ -11,8 +11,8 @@ import {
   newScramKeys,
   NO_QUOTA,
   type Quota,
-  RefusedError,
-  type Right,
+  RejectedError,
+  type AclBinding,
   type ScramMechanism,
   type UserReport,
 } from "../common/mod.ts";
@@ -74,7 +74,7 @@ export class UserAdmin {
    * Creates or changes a user, and returns it: a caller who changes its own password can't ask afterwards.
    * `mustBeNew`: refuses one that exists.
    *
-   * @throws {RefusedError}
+   * @throws {RejectedError}
    */
   async put(
     name: string,
@@ -91,10 +91,10 @@ export class UserAdmin {
       const text = `a salt has at most ${SALT_BYTES_MAX} bytes, not ${salt.length}`;
       throw new InvalidSettingError(text);
     }
-    const wrongIterations = credentials?.map(({ iterations }) => iterations)
+    const invalidIterations = credentials?.map(({ iterations }) => iterations)
       .find((iterations) => iterations < 1 || iterations > ITERATIONS_MAX);
-    if (wrongIterations !== undefined) {
-      const text = `a password is hashed 1 to ${ITERATIONS_MAX} times, not ${wrongIterations}`;
+    if (invalidIterations !== undefined) {
+      const text = `a password is hashed 1 to ${ITERATIONS_MAX} times, not ${invalidIterations}`;
       throw new InvalidSettingError(text);
     }
     const derived = password === undefined ? credentials : await this.#derive(password);
@@ -103,18 +103,18 @@ export class UserAdmin {
     return this.#reportOf(name);
   }
 
-  /** Removes one credential. The user and its rights stay. @throws {RefusedError} if it has none. */
+  /** Removes one credential. The user and its rights stay. @throws {RejectedError} if it has none. */
   async removeCredential(name: string, mechanism: ScramMechanism): Promise<void> {
     await this.#refresh();
     const known = this.#parts.metadata.state.users.byName.get(name);
     const left = known?.credentials.filter((credential) => credential.mechanism !== mechanism);
     if (known === undefined || left!.length === known.credentials.length) {
-      throw new RefusedError(`user ${name} has no credential for ${mechanism}`);
+      throw new RejectedError(`user ${name} has no credential for ${mechanism}`);
     }
     await this.#put(name, { credentials: left, expectedVersion: known.version });
   }
 
-  /** Removes a user with its rights. @throws {RefusedError} for the last one: then everybody would have access. */
+  /** Removes a user with its rights. @throws {RejectedError} for the last one: then everybody would have access. */
   async remove(name: string): Promise<void> {
     await this.#refresh();
     const { byName, rights } = this.#parts.metadata.state.users;
@@ -124,15 +124,15 @@ export class UserAdmin {
     if (left === undefined) {
       const isGone = () => wasThere && this.#user(name) === undefined;
       await this.#proposeOnce({ kind: "removeUser", name }, isGone);
-    } else await this.changeRights(name, { remove: left });
+    } else await this.alterAcls(name, { remove: left });
   }
 
   /** Grants and revokes rights of a name, which needn't be a user yet. `anonymous`: everybody, without a login. */
-  async changeRights(
+  async alterAcls(
     name: string,
-    { add = [], remove = [] }: { add?: readonly Right[]; remove?: readonly Right[] },
+    { add = [], remove = [] }: { add?: readonly AclBinding[]; remove?: readonly AclBinding[] },
   ): Promise<UserReport> {
-    await this.#propose({ kind: "changeRights", user: name, add, remove });
+    await this.#propose({ kind: "alterAcls", user: name, add, remove });
     return this.#reportOf(name);
   }
 
@@ -165,14 +165,14 @@ export class UserAdmin {
     try {
       await this.#propose(command);
     } catch (error) {
-      if (!(error instanceof RefusedError) || !isDone()) throw error;
+      if (!(error instanceof RejectedError) || !isDone()) throw error;
     }
   }
 
   async #derive(password: string): Promise<ScramCredential[]> {
     if (password === "" || !isSaslText(password)) {
       const text = "is empty, or has characters that not all clients send as the same bytes";
-      throw new RefusedError(`the password ${text}`);
+      throw new RejectedError(`the password ${text}`);
     }
     const keys = await newScramKeys(password, (count) => this.#randomBytes(count));
     return [...keys].map(([mechanism, ofMechanism]) => ({ mechanism, ...ofMechanism }));

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
-import { NO_QUOTA, type Right } from "../common/mod.ts";
+import { NO_QUOTA, type AclBinding } from "../common/mod.ts";
 import { memoryUsers } from "../../tests/helpers/users/mod.ts";
 
-const READ_LOGS: Right = { operation: "read", resource: "topic", name: "logs", isPrefix: false };
+const READ_LOGS: AclBinding = { operation: "read", resource: "topic", name: "logs", isPrefix: false };
 
 Deno.test("UserAdmin.remove() also removes a name that has only rights, as after a typing error", async () => {
   const { users } = memoryUsers(() => ({}));
   await users.put("alice", { password: "secret" });
-  await users.changeRights("alise", { add: [READ_LOGS] });
+  await users.alterAcls("alise", { add: [READ_LOGS] });
   await users.remove("alise");
   assert.deepEqual((await users.list()).map(({ name }) => name), ["alice"]);
   await assert.rejects(users.remove("alise"), /there is no user alise/);

@@ -42,8 +42,8 @@ export const RpcCode = {
 export const FIRST_OWN_CODE = 16;
 
 /** Thrown by a handler to refuse a call. The caller gets a {@link RemoteError}. */
-export class RpcRefusal extends Error {
-  override readonly name = "RpcRefusal";
+export class RpcRejection extends Error {
+  override readonly name = "RpcRejection";
   constructor(
     /** {@link FIRST_OWN_CODE} or more. */
     readonly code: number,

@@ -127,7 +127,7 @@ export interface NodeBounds {
   /** A longer append is sent before its predecessor is committed (partitions/append/partition_queue.ts). */
   earlyGroupBytes?: number;
   /** How long the topic of cursors keeps tombstones, milliseconds. */
-  cursorTombstoneMs?: number;
+  offsetTombstoneMs?: number;
   /** Memory for the keys in a run of compaction, bytes. */
   keyBytes?: number;
   /** Memory for the keys of all tables, bytes. */
@@ -145,14 +145,14 @@ export interface RebalanceBounds {
   imbalanceBytesMin?: number;
 }
 
-/** The times and sizes of the backup (bucket/backup.ts has their defaults). */
+/** The times and sizes of the backup (backup/backup.ts has their defaults). */
 export interface BucketBounds {
   /** ⛔ A longer round leaves no moment, milliseconds. The sweep relies on that. */
-  readonly roundMsMax: number;
+  readonly cycleMsMax: number;
   readonly sweepEveryMs: number;
   /** After so long without an answer or upload of a partition, moments go on without it, milliseconds. */
   readonly silentMs: number;
-  /** Minimum size of a piece that gets its own object, in bytes. The daily rewrite has a lower limit (bucket/uploads.ts). */
+  /** Minimum size of a piece that gets its own object, in bytes. The daily rewrite has a lower limit (backup/uploads.ts). */
   readonly pieceBytes: number;
   /** A tail object that partitions share has about so many bytes at most. */
   readonly sharedBytes: number;
@@ -167,7 +167,7 @@ export interface BucketBounds {
   readonly manifestSegmentsMax: number;
 }
 
-/** The sizes of the lists in which queues keep delayed messages (queues/queue_lists.ts). */
+/** The sizes of the lists in which queues keep delayed messages (queues/delay_lists.ts). */
 export interface ListBounds {
   /** More delayed messages than these become a list. */
   readonly runsDelayed: number;
@@ -225,7 +225,7 @@ export const HANDOVER_TIMEOUT_MS = 2000;
 /** Step 3: how long it waits until another node leads Raft, milliseconds. */
 export const TRANSFER_TIMEOUT_MS = 1000;
 /** Step 4: how long it waits for a pause in the requests of Kafka's producers, milliseconds. */
-export const DISMISS_TIMEOUT_MS = 200;
+export const CLIENT_DRAIN_TIMEOUT_MS = 200;
 /**
  * Then they get so long to connect elsewhere, milliseconds. This node's end gives the others work, which would delay their
  * first answers.
@@ -402,7 +402,7 @@ export function checkConfig(config: NodeConfig): void {
     "a request lasts longer than the lease that it may wait for",
   );
   const stopMs = SET_AVAILABILITY_TIMEOUT_MS + HANDOVER_TIMEOUT_MS + TRANSFER_TIMEOUT_MS +
-    DISMISS_TIMEOUT_MS + CLIENTS_MOVE_MS + DRAIN_TIMEOUT_MS +
+    CLIENT_DRAIN_TIMEOUT_MS + CLIENTS_MOVE_MS + DRAIN_TIMEOUT_MS +
     LAST_HANDOVER_TIMEOUT_MS + AWAIT_DRAINED_TIMEOUT_MS;
   assert(stopMs < STOP_MS_MAX, "a graceful shutdown ends before a supervisor kills the process");
 }

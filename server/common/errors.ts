@@ -4,13 +4,13 @@
  * @module
  */
 
-import type { Resource } from "./rights.ts";
+import type { Resource } from "./acls.ts";
 import {
   CallTooLongError,
   FIRST_OWN_CODE,
   RemoteError,
   RpcCode,
-  RpcRefusal,
+  RpcRejection,
 } from "./call_errors.ts";
 import {
   CorruptionError,
@@ -183,17 +183,17 @@ export class RemoteCorruptionError extends Error {
  * A request that makes no sense in the present state. Metadata refuses a command, for instance because the state has
  * changed since it was proposed.
  */
-export class RefusedError extends Error {
-  override readonly name: string = "RefusedError";
+export class RejectedError extends Error {
+  override readonly name: string = "RejectedError";
 
   /** What another node gets besides the code and the message, as `RemoteError.detail`. */
-  get refusalDetail(): string {
+  get rejectionDetail(): string {
     return "";
   }
 }
 
 /** The request is about one partition, and the topic has several. */
-export class PartitionNeededError extends RefusedError {
+export class PartitionNeededError extends RejectedError {
   constructor(topic: string, partitions: number) {
     // Clients recognize this error by its first words (client/errors.ts).
     super(
@@ -224,7 +224,7 @@ export class ForbiddenError extends Error {
  * before protocol version 6 pass the text on to their clients.
  */
 const ERRORS = ([
-  [0, "refused", "", RefusedError],
+  [0, "refused", "", RejectedError],
   [1, "internal", "internal error"],
   [2, "corrupt", "internal error", CorruptionError, RemoteCorruptionError],
   [3, "unknownTopic", "", UnknownTopicError],
@@ -285,12 +285,12 @@ export function wireMessage(error: unknown): string {
 }
 
 /** Converts an error for the reply to another node. */
-export function refusalOf(error: unknown): RpcRefusal {
-  if (error instanceof RpcRefusal) return error;
+export function rejectionOf(error: unknown): RpcRejection {
+  if (error instanceof RpcRejection) return error;
   // An error of a third node keeps its code.
   const number = error instanceof RemoteError ? error.code : rowOf(error).number;
-  const detail = error instanceof RefusedError ? error.refusalDetail : "";
-  return new RpcRefusal(number, wireMessage(error), new TextEncoder().encode(detail));
+  const detail = error instanceof RejectedError ? error.rejectionDetail : "";
+  return new RpcRejection(number, wireMessage(error), new TextEncoder().encode(detail));
 }
 
 function rowOf(error: unknown): typeof ERRORS[number] {

@@ -11,8 +11,8 @@ import {
   OutcomeUnknownError,
   OutOfOrderSequenceError,
   ProducerFencedError,
-  refusalOf,
-  RefusedError,
+  rejectionOf,
+  RejectedError,
   TopicExistsError,
   TrimmedError,
   UnauthenticatedError,
@@ -25,7 +25,7 @@ import { CallTooLongError, RemoteError, RpcCode } from "../rpc/mod.ts";
 
 /** Errors with their codes, their numbers between nodes, and their `ERR` texts. None of these may ever change. */
 const KNOWN = [
-  [new RefusedError("no"), "refused", 16, "no"],
+  [new RejectedError("no"), "refused", 16, "no"],
   [new Error("a\nb"), "internal", 17, "internal error: a b"],
   [new CorruptionError("log", 1, "file", 2), "corrupt", 18, /^internal error: /],
   [new UnknownTopicError("t"), "unknownTopic", 19, /^unknown topic t: /],
@@ -55,10 +55,10 @@ const KNOWN = [
 
 Deno.test("An error keeps its code and text when nodes pass it on", () => {
   for (const [error, code, number, text] of KNOWN) {
-    const refusal = refusalOf(error);
+    const refusal = rejectionOf(error);
     assert.equal(refusal.code, number);
     const arrived = new RemoteError(refusal.code, refusal.message, refusal.detail);
-    const again = refusalOf(arrived);
+    const again = rejectionOf(arrived);
     const twice = new RemoteError(again.code, again.message, again.detail);
     for (const known of [error, arrived, twice]) {
       assert.equal(errorCodeOf(known), code);

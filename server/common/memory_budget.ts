@@ -39,7 +39,7 @@ export const MEMORY_SHARES = {
   /** Idle buffers for writes to the disk. */
   diskBuffers: { percent: 4, mibMax: 72 },
   /** Replies that wait for another node, for each connection. */
-  nodeReplies: { percent: 4, mibMax: 128 },
+  peerResponses: { percent: 4, mibMax: 128 },
   /** Pieces of sealed segments that are copied to this node. */
   copies: { percent: 3, mibMax: 32 },
   /** Keys of one compaction run. */
@@ -77,7 +77,7 @@ export function shareBytes(share: MemoryShare, totalBytes: number = MEMORY_BYTES
 const BUDGET_BYTES_PER_PARTITION = 12 * 1024;
 
 /** Maximum number of the cluster's partitions for a budget of `totalBytes`. Its queues may have as many together. */
-export function affordablePartitions(totalBytes: number): number {
+export function partitionsMaxForMemory(totalBytes: number): number {
   return Math.floor((totalBytes - RUNTIME_BYTES) / BUDGET_BYTES_PER_PARTITION);
 }
 

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Quota, Right } from "./rights.ts";
+import type { Quota, AclBinding } from "./acls.ts";
 
 /** One partition of a topic, with the counts and offsets that a report has. */
 export interface PartitionRow extends TopicPartition {
@@ -48,7 +48,7 @@ export interface NodeReport {
   /** The node is being removed. */
   isDraining: boolean;
   /** An operator has said that the node will never return, so what only it may have is given up. */
-  isGivenUp: boolean;
+  isDeclaredLost: boolean;
   /** Number of open segments that the node leads. */
   leads: number;
   /** Number of segments of which the node has a replica. */
@@ -71,7 +71,7 @@ export interface GroupReport {
   state: "empty" | "joining" | "syncing" | "stable" | "reconciling";
   members: readonly GroupMember[];
   /** One for each partition in which it has committed an offset, or that a member has. */
-  positions: readonly GroupPosition[];
+  positions: readonly GroupOffset[];
   /** The sum over all partitions with a committed offset; `null` if it isn't known of all of them. */
   lag: number | null;
 }
@@ -86,7 +86,7 @@ export interface GroupMember {
 }
 
 /** How far a group has come in a partition. */
-export interface GroupPosition extends TopicPartition {
+export interface GroupOffset extends TopicPartition {
   /** Offset of the next message to consume, as it was committed; `null`: nothing was. */
   committed: number | null;
   /** When a Kafka client has committed it, milliseconds since 1970; `null`: a text client has moved it, or nobody. */
@@ -126,7 +126,7 @@ export interface UserReport {
   /** How it can log in. Nothing: it can't. */
   readonly credentials: readonly { readonly mechanism: string; readonly iterations: number }[];
   readonly quota: Quota;
-  readonly rights: readonly Right[];
+  readonly rights: readonly AclBinding[];
 }
 
 /** The transactions that are open or ending, the oldest first. `Transaction` of the HTTP API explains the fields. */
@@ -141,7 +141,7 @@ export type TransactionsReport = readonly {
   groups: readonly string[];
   waiting: readonly {
     partition: string;
-    stableEnd: number;
+    lastStableOffset: number;
     messages: number;
     groups: readonly string[] | null;
   }[];

@@ -8,7 +8,7 @@
  * | scope     | table                               |
  * | --------- | ----------------------------------- |
  * | `topic`   | `server/metadata/topic_settings.ts` |
- * | `group`   | `server/queues/queue_settings.ts`   |
+ * | `group`   | `server/features/queues/queue_settings.ts`   |
  * | `node`    | `server/common/config.ts`           |
  * | `process` | `cli/process_settings.ts`           |
  *

@@ -47,10 +47,10 @@ export function coordinatorEpochOf(transaction: TransactionNumber): number {
 }
 
 /** A partition of one topic, and not of a later one with the same name. */
-export interface BornPartition {
+export interface PartitionWithEpoch {
   /** See `partition_name.ts`. */
   readonly partition: string;
-  readonly bornSegment: number;
+  readonly topicEpoch: number;
 }
 
 /** What a request with transactional batches says besides them. */
@@ -61,7 +61,7 @@ export interface TransactionalWrite {
 }
 
 /** A partition's leader has the first batch of a producer that has no open transaction there. */
-export interface TransactionJoin extends BornPartition, TransactionalWrite {
+export interface TransactionJoin extends PartitionWithEpoch, TransactionalWrite {
   readonly producerId: bigint;
   readonly producerEpoch: number;
 }
@@ -76,7 +76,7 @@ export interface TransactionJoin extends BornPartition, TransactionalWrite {
 export type JoinTransaction = (join: TransactionJoin) => Promise<TransactionNumber>;
 
 /** The coordinator's decision, for one partition. */
-export interface TransactionEnd extends BornPartition {
+export interface TransactionEnd extends PartitionWithEpoch {
   readonly producerId: bigint;
   /** The producer's newest epoch. From here on the partition refuses older ones. */
   readonly producerEpoch: number;
@@ -101,7 +101,7 @@ export interface ProducerDescription {
 }
 
 /** A transaction that is open in a partition. */
-export interface OpenTransaction extends BornPartition, ProducerDescription {
+export interface OpenTransaction extends PartitionWithEpoch, ProducerDescription {
   readonly openFrom: number;
   /** Offset after the partition's last committed message. Readers of committed messages wait for what lies between. */
   readonly endOffset: number;

@@ -1,6 +1,6 @@
 /**
  * What metadata knows of the backup's folder: its name, the cluster's claims on it, and what is wrong with it. Pure.
- * `server/bucket/claims.ts` explains claims.
+ * `server/features/backup/claims.ts` explains claims.
  *
  * @module
  */
@@ -49,7 +49,7 @@ export function backupFolderOf(state: { backup: BackupHistory }, clusterId: stri
 /** Applies a command. Returns why it is refused; `null`: it isn't. A repeated command has no second effect. */
 export function applyBackupCommand(
   state: { backup: BackupHistory },
-  command: CommandOf<"claimBackup" | "reportBackupConflict" | "reportBackupDamage" | "moveBackup">,
+  command: CommandOf<"claimBackup" | "reportBackupConflict" | "reportBackupCorruption" | "moveBackup">,
 ): string | null {
   const { backup } = state;
   if (command.kind === "moveBackup" && command.newSuffix === backup.suffix) return null;
@@ -66,7 +66,7 @@ export function applyBackupCommand(
     case "reportBackupConflict":
       state.backup = { ...backup, conflict: backup.conflict ?? command.conflict };
       return null;
-    case "reportBackupDamage":
+    case "reportBackupCorruption":
       state.backup = { ...backup, damage: command.damage, missing: command.missing };
       return null;
     case "moveBackup": {

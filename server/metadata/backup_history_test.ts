@@ -30,7 +30,7 @@ Deno.test("A conflict is in snapshots, and refuses claims until the backup moves
   const { apply, claim, state } = setUp();
   claim(1);
   apply({ kind: "reportBackupConflict", suffix: "", conflict: "a clone" });
-  apply({ kind: "reportBackupDamage", suffix: "", damage: "a gap", missing: ["x"] });
+  apply({ kind: "reportBackupCorruption", suffix: "", damage: "a gap", missing: ["x"] });
   assert.deepEqual(decodeSnapshot(encodeSnapshot(state)).backup, state.backup);
   assert.equal(claim(2), false);
   assert.deepEqual([apply(MOVE), apply(MOVE), state.backup.unclosed], [true, true, [""]]);

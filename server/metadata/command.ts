@@ -17,7 +17,7 @@ import {
   OPERATIONS,
   type Quota,
   RESOURCES,
-  type Right,
+  type AclBinding,
   type ScramKeys,
   type ScramMechanism,
   type SettingValues,
@@ -171,7 +171,7 @@ export const quota: Field<Quota> = struct<Quota>({
 });
 
 /** The rights of a name. */
-export const rights: Field<readonly Right[]> = list(struct<Right>({
+export const rights: Field<readonly AclBinding[]> = list(struct<AclBinding>({
   operation: oneOf(OPERATIONS),
   resource: oneOf(RESOURCES),
   isPrefix: bool,
@@ -220,7 +220,7 @@ export interface StoredObject {
 }
 
 /** Names a log that compaction writes. */
-const REWRITE = { partition: string, bornSegment: u32, generation: u32 };
+const REWRITE = { partition: string, topicEpoch: u32, generation: u32 };
 
 /** Names a folded range. A trim changes neither its last segment nor its manifest. */
 const MANIFEST = { partition: string, lastNumber: u32, sha256: sha256Field };
@@ -297,7 +297,7 @@ const COMMANDS = {
     /** Bytes of control records that `bytes` leaves out. See `SegmentInfo.stateBytes`. */
     extraBytes: u64,
     /** With producers: first offset of the oldest transaction that is open at the segment's end; `null`: none is. */
-    undecidedFrom: orNull(u64),
+    firstUnstableOffset: orNull(u64),
     /** With producers: first offset of the oldest transaction that was aborted in the segment; `null`: none was. */
     abortedFrom: orNull(u64),
   }),
@@ -318,9 +318,9 @@ const COMMANDS = {
   raiseFormat: struct({ format: u8 }),
   /**
    * Deletes the topic with all its partitions. Does nothing if the name belongs to another topic now, by
-   * `TopicInfo.bornSegment`.
+   * `TopicInfo.topicEpoch`.
    */
-  deleteTopic: struct({ topic: string, bornSegment: u32 }),
+  deleteTopic: struct({ topic: string, topicEpoch: u32 }),
   /**
    * Deletes the partition's sealed segments before `firstSegment`. With a `firstOffset` it hides the entries of those that
    * `producersSegment` or `queuesSegment` protect. The partition's leader deletes them later.
@@ -337,7 +337,7 @@ const COMMANDS = {
   /** Changes the topic's settings. Does nothing if the name belongs to another topic now. */
   changeSettings: struct({
     topic: string,
-    bornSegment: u32,
+    topicEpoch: u32,
     settings: topicSettings,
     /**
      * ⛔ What the client saw. Only what it changes of that is changed: another client may have changed the rest meanwhile.
@@ -348,12 +348,12 @@ const COMMANDS = {
    * Like `drainNode`, for a node that will never come back: recoveries don't wait for it. ⛔ Records that only this node had
    * acknowledged are lost by that, and each seal says so.
    */
-  giveUpNode: nodeId,
+  declareNodeLost: nodeId,
   /**
    * Gives a topic more partitions, behind the ones that it has. Does nothing if the name belongs to another topic now, or
    * if the topic doesn't have `from` partitions. They are part of the share of the topic's owner, whoever adds them.
    */
-  addPartitions: struct({ topic: string, bornSegment: u32, from: u32, partitions: segmentNodes }),
+  addPartitions: struct({ topic: string, topicEpoch: u32, from: u32, partitions: segmentNodes }),
   /** Creates a user, or changes the given fields. */
   putUser: struct({
     name: string,
@@ -368,7 +368,7 @@ const COMMANDS = {
   /** Removes a user with its rights. Refused for the last one: without users, everybody has access. */
   removeUser: struct({ name: string }),
   /** Changes the rights of a name. Those that it has already, or never had, change nothing. */
-  changeRights: struct({ user: string, add: rights, remove: rights }),
+  alterAcls: struct({ user: string, add: rights, remove: rights }),
   /**
    * Gives the partition's next generation to a log that is to replace `segment`, and perhaps some behind it. Ends the
    * rewrite before it. ⛔ The log is created only after this: nodes delete logs of generations that have passed.
@@ -412,12 +412,12 @@ const COMMANDS = {
   }),
   /**
    * Does nothing if the topic has a queue of that name, if the topic's name belongs to another topic now, or if a worker
-   * may not create the queue (`QueueTable.refusalOf()`).
+   * may not create the queue (`QueueTable.rejectionOf()`).
    */
   createQueue: struct({
     name: string,
     topic: string,
-    bornSegment: u32,
+    topicEpoch: u32,
     /** Whose share it is part of. */
     owner: string,
     /** A Kafka client has created it, so it has Kafka's defaults. */
@@ -437,7 +437,7 @@ const COMMANDS = {
     owner: string,
     settings: topicSettings,
     before: topicSettings,
-    /** See `LetterChoice.user`. */
+    /** See `DeadLetterSettingChange.user`. */
     chooser: orNull(string),
     /** Settings that become the chooser's choice although their value stays. */
     confirmed: list(string),
@@ -453,7 +453,7 @@ const COMMANDS = {
    * Empties the replica sets of segments that are stored in this folder: the nodes delete their logs. ⛔ The proposer has just
    * compared each object with a replica.
    */
-  releaseSegments: struct({ folder: string, segments: logs }),
+  offloadSegments: struct({ folder: string, segments: logs }),
   /**
    * Creates a topic with sealed segments. `node` holds their logs, which have this generation. Refused if the topic exists, or
    * the node has another epoch.
@@ -476,7 +476,7 @@ const COMMANDS = {
   /** Stops the backup until it moves to a new folder. */
   reportBackupConflict: struct({ suffix: string, conflict: string }),
   /** Records the result of a verification. */
-  reportBackupDamage: struct({ suffix: string, damage: orNull(string), missing: list(string) }),
+  reportBackupCorruption: struct({ suffix: string, damage: orNull(string), missing: list(string) }),
   /** Begins a new folder. Stored segments stay in the old one until they are copied. */
   moveBackup: struct({ suffix: string, newSuffix: string }),
   /** Replaces the nodes' secret. `recipients`: the public keys that it is encrypted for, in the order of the nodes. */
@@ -487,7 +487,7 @@ const COMMANDS = {
    */
   reassignTopic: struct({
     topic: string,
-    bornSegment: u32,
+    topicEpoch: u32,
     /**
      * ⛔ `TopicInfo.reassignments` as the proposer saw it. Otherwise a repeated command could lower a factor that another
      * client has raised since.

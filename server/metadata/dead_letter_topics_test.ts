@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { defaultLetterTopicOf } from "./dead_letter_topics.ts";
+import { defaultDeadLetterTopicOf } from "./dead_letter_topics.ts";
 
-Deno.test("defaultLetterTopicOf() never gives two queues the same topic", () => {
-  const hashed = defaultLetterTopicOf({ topic: "a", name: "b.c" });
+Deno.test("defaultDeadLetterTopicOf() never gives two queues the same topic", () => {
+  const hashed = defaultDeadLetterTopicOf({ topic: "a", name: "b.c" });
   const queues = [
     ["a.b", "c"],
     ["a", "b.c"],
@@ -13,7 +13,7 @@ Deno.test("defaultLetterTopicOf() never gives two queues the same topic", () => 
     ["t".repeat(249), "one"],
     ["t".repeat(249), "two"],
   ] as const;
-  const topics = queues.map(([topic, name]) => defaultLetterTopicOf({ topic, name }));
+  const topics = queues.map(([topic, name]) => defaultDeadLetterTopicOf({ topic, name }));
   assert.equal(new Set(topics).size, queues.length);
   assert.equal(topics[0], "dlq.a.b.c");
   for (const topic of topics) assert.match(topic, /^dlq\.[\w.-]{1,245}$/);

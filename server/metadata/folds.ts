@@ -2,7 +2,7 @@
  * What metadata knows of folded segments (spec/DESIGN.md, "Segment manifests"). Pure.
  *
  * A *fold* replaces adjacent offloaded segments by one entry of `PartitionInfo.segments`, a *folded range*. A *segment
- * manifest* in the bucket lists them (`bucket/manifest.ts`). The range looks like one offloaded segment:
+ * manifest* in the bucket lists them (`backup/manifest.ts`). The range looks like one offloaded segment:
  *
  * | field | of a folded range |
  * | ----- | ----------------- |
@@ -31,7 +31,7 @@ import type {
 } from "./partition_info.ts";
 import { foldedRangeOf, indexFrom, lastNumberOf } from "./segment_lookup.ts";
 import type { MetadataState } from "./state.ts";
-import { isPinned, isReleased, localRetentionOf, NO_REPLICAS } from "./stored.ts";
+import { isPinned, isOffloaded, localRetentionOf, NO_REPLICAS } from "./stored.ts";
 import { isCompacted } from "./topic_settings.ts";
 
 /** Whether the entry is a folded range. */
@@ -79,7 +79,7 @@ export function foldableIn(
   // Nothing resets `listsFrom` after the topic's last queue is deleted.
   const listsFrom = queues.of(partition.topic.name).size > 0 ? partition.listsFrom : null;
   return (segment) =>
-    isReleased(segment) && segment.stored === folder && !isNeeded(segment) &&
+    isOffloaded(segment) && segment.stored === folder && !isNeeded(segment) &&
     // ⛔ F4. The next leader finds producers, queues and their lists of delayed messages by metadata alone.
     !isPinned(partition, segment) && lastNumberOf(segment) < (listsFrom ?? Infinity) &&
     // A possible loss is always shown. The dates in a manifest are relative to its last one.
@@ -103,7 +103,7 @@ export function summaryOf(segments: readonly FoldedSegment[]): RangeSummary {
   const isUntimed = segments.some(({ count, timestampMsMax }) => count! > 0 && timestampMsMax < 0);
   const abortedFrom = Math.min(...segments.map(({ abortedFrom }) => abortedFrom ?? Infinity));
   const { bytes, count, length } = first.manifest?.first ?? first;
-  // As in `firstKept()`, no segment is younger than a later one. So a date in the future delays no trim.
+  // As in `firstRetained()`, no segment is younger than a later one. So a date in the future delays no trim.
   const sealedMs = Math.min(...segments.map((each) => (each.manifest?.first ?? each).sealedMs));
   return {
     ...{ number, leader, baseOffset, sealedMs: segments.at(-1)!.sealedMs },
@@ -183,13 +183,13 @@ export function replaceEntries(
  * ⛔ F3. Whether neither this state nor a later one names the manifest. A fold takes the next sequence number or is refused, so
  * one with a higher number may still come.
  */
-export function isManifestGone(
+export function isManifestObsolete(
   state: MetadataState,
-  id: { partition: string; bornSegment: number; sequence: number; sha256: string },
+  id: { partition: string; topicEpoch: number; sequence: number; sha256: string },
 ): boolean {
-  if (id.bornSegment < state.bornSegmentOf(id.partition)) return true;
+  if (id.topicEpoch < state.topicEpochOf(id.partition)) return true;
   const partition = state.partitions.get(id.partition);
-  if (partition?.bornSegment !== id.bornSegment) return false;
+  if (partition?.topicEpoch !== id.topicEpoch) return false;
   if (id.sequence > (partition.foldCount ?? 0)) return false;
   return !partition.segments.some(({ manifest, sha256 }) =>
     manifest?.sequence === id.sequence && sha256 === id.sha256

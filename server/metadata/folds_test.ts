@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import { creation, registration, sealing, stateAfter } from "../../tests/helpers/metadata/mod.ts";
 import { type Command, type CommandOf, decodeCommand, encodeCommand } from "./command.ts";
 import type { UnfoldedSegment } from "./folded_fields.ts";
-import { isFolded, isManifestGone, neededUnfolded, summaryOf, withAborts } from "./folds.ts";
+import { isFolded, isManifestObsolete, neededUnfolded, summaryOf, withAborts } from "./folds.ts";
 import { MetadataMachine } from "./machine.ts";
 import { decodeSnapshot, encodeSnapshot } from "./snapshot.ts";
 import { estimatedSnapshotBytes } from "./snapshot_size.ts";
-import { firstOffsetOf, lastNumberOf, type MetadataState, segmentOf } from "./state.ts";
+import { logStartOffsetOf, lastNumberOf, type MetadataState, segmentOf } from "./state.ts";
 
 const FOLDER = "cluster";
 const digest = (number: number) => `${number}`.padStart(64, "0");
@@ -22,7 +22,7 @@ function offloaded(seals: Record<number, Partial<CommandOf<"sealSegment">>> = {}
     creation([1], { settings: { "local.retention.bytes": "0" } }),
     ...numbers.map((n) => sealing(n, 10, { sealedMs: 100 * n, timestampMsMax: n, ...seals[n] })),
     { kind: "storeSegments", folder: FOLDER, segments },
-    { kind: "releaseSegments", folder: FOLDER, segments },
+    { kind: "offloadSegments", folder: FOLDER, segments },
   ]);
 }
 
@@ -80,19 +80,19 @@ Deno.test("F1: foldSegments is refused if a segment has changed", () => {
 Deno.test("F3: a manifest that is gone is never named again", () => {
   const state = offloaded(), late = { ...folding(state, 4, 5), sha256: digest(45) };
   const isGone = (sequence: number, sha256: string) =>
-    isManifestGone(state, { partition: "t", bornSegment: 1, sequence, sha256 });
+    isManifestObsolete(state, { partition: "t", topicEpoch: 1, sequence, sha256 });
   assert.ok(!isGone(1, late.sha256), "its command may still come");
   assert.ok(isDone(state, folding(state, 1, 2)));
   assert.deepEqual([isGone(1, late.sha256), isGone(1, MANIFEST)], [true, false]);
   assert.ok(!isDone(state, late));
-  assert.ok(isDone(state, { kind: "deleteTopic", topic: "t", bornSegment: 1 }));
+  assert.ok(isDone(state, { kind: "deleteTopic", topic: "t", topicEpoch: 1 }));
   assert.ok(isGone(1, MANIFEST) && isGone(2, MANIFEST));
 });
 
 Deno.test("F4: what the next leader reads, and a possible loss, are not folded", () => {
   const lists = offloaded({ 6: { hasQueues: true, listsFrom: 3 } });
   assert.ok(isDone(lists, {
-    ...{ kind: "createQueue", name: "q", topic: "t", bornSegment: 1, owner: "" },
+    ...{ kind: "createQueue", name: "q", topic: "t", topicEpoch: 1, owner: "" },
     ...{ isShareGroup: false, isExplicit: true, fromMs: 0, createdMs: 0 },
   }));
   assert.ok(!isDone(lists, folding(lists, 1, 3)));
@@ -110,7 +110,7 @@ Deno.test("trimPartition keeps a range that has a segment which stays, and hides
   assert.ok(isDone(state, folding(state, 2, 5)));
   // Both were proposed before the fold.
   assert.ok(isDone(state, trimming(4)) && isDone(state, trimming(4, 35)));
-  assert.deepEqual([entriesOf(state), firstOffsetOf(partition)], ["2-5 6 7", 35]);
+  assert.deepEqual([entriesOf(state), logStartOffsetOf(partition)], ["2-5 6 7", 35]);
   const gone = [1, 2, 3, 5].map((segment) => state.isGone({ partition: "t", segment }));
   assert.deepEqual(gone, [true, false, false, false]);
 });
@@ -129,7 +129,7 @@ Deno.test("trimFolded shortens only the first entry, and unfoldSegments brings b
   );
   assert.ok(!isDone(state, trim(4)), "segment 1 is still there");
   assert.ok(isDone(state, trimming(2)) && isDone(state, trim(4)) && isDone(state, trim(3)));
-  assert.deepEqual([entriesOf(state), firstOffsetOf(partition)], ["4-5 6 7", 30]);
+  assert.deepEqual([entriesOf(state), logStartOffsetOf(partition)], ["4-5 6 7", 30]);
   assert.ok(state.isGone({ partition: "t", segment: 3 }));
   assert.ok(
     isDone(state, { kind: "unfoldSegments", ...range, segments: all as UnfoldedSegment[] }),
@@ -154,9 +154,9 @@ Deno.test("MetadataMachine.encodeInSteps() has the state of its first step, what
     sealing(2, 5, { partition }),
     { kind: "storeSegments", folder: FOLDER, segments: [object] },
     registration(1),
-    { kind: "addPartitions", topic: "t", bornSegment: 1, from: 600, partitions },
-    { kind: "changeSettings", topic: "u", bornSegment: 1, before: {}, settings: { a: "b" } },
-    { kind: "deleteTopic", topic: "u", bornSegment: 1 },
+    { kind: "addPartitions", topic: "t", topicEpoch: 1, from: 600, partitions },
+    { kind: "changeSettings", topic: "u", topicEpoch: 1, before: {}, settings: { a: "b" } },
+    { kind: "deleteTopic", topic: "u", topicEpoch: 1 },
     { kind: "expectNodes", count: 5 },
   ];
   for (const command of later) {

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import type { Command } from "./command.ts";
 import type { Change } from "./outcome.ts";
 import { decodeSnapshot, encodeSnapshot } from "./snapshot.ts";
-import { firstOffsetOf, type MetadataState, segmentAt, segmentOf } from "./state.ts";
+import { logStartOffsetOf, type MetadataState, segmentAt, segmentOf } from "./state.ts";
 import { creation, registration, sealing, stateAfter } from "../../tests/helpers/metadata/mod.ts";
 
 /** The leader seals a segment of topic `t`. */
@@ -76,7 +76,7 @@ Deno.test("MetadataState.apply() trims behind a gap as without one", () => {
   apply(state, { ...trim, firstSegment: 2 });
   assert.deepEqual(numbersOf(state), [3, 4, 5]);
   apply(state, { ...trim, firstSegment: 4 });
-  assert.deepEqual([numbersOf(state), firstOffsetOf(state.partitions.get("t")!)], [[4, 5], 10]);
+  assert.deepEqual([numbersOf(state), logStartOffsetOf(state.partitions.get("t")!)], [[4, 5], 10]);
 });
 
 // 1. A client deletes all records. The open segment 2 is empty, so the command names it.
@@ -88,10 +88,10 @@ Deno.test("MetadataState.apply() hides entries, though the segment that the comm
   apply(state, seal(2, 0));
   apply(state, hide);
   const partition = state.partitions.get("t")!;
-  assert.deepEqual([numbersOf(state), firstOffsetOf(partition)], [[1, 3], 5]);
+  assert.deepEqual([numbersOf(state), logStartOffsetOf(partition)], [[1, 3], 5]);
   // It never hides what came later.
   apply(state, { ...hide, firstOffset: 9 });
-  assert.equal(firstOffsetOf(partition), 5);
+  assert.equal(logStartOffsetOf(partition), 5);
 });
 
 Deno.test("A partition with gaps has each entry where a list of all sealed segments has it", () => {
@@ -109,12 +109,12 @@ Deno.test("A partition with gaps has each entry where a list of all sealed segme
     const sealed: { base: number; count: number }[] = [];
     let end = 0;
     for (const { count, hasProducers, offset, segment, what } of steps) {
-      const first = firstOffsetOf(partition);
+      const first = logStartOffsetOf(partition);
       if (what === "seal") {
         apply(state, seal(sealed.length + 1, count, { hasProducers }));
         sealed.push({ base: end, count });
         end += count;
-        assert.equal(firstOffsetOf(partition), first);
+        assert.equal(logStartOffsetOf(partition), first);
       } else {
         const at = segment % (sealed.length + 1);
         const { base, count } = sealed[at] ?? { base: end, count: 0 };
@@ -122,11 +122,11 @@ Deno.test("A partition with gaps has each entry where a list of all sealed segme
         apply(state, { kind: "trimPartition", partition: "t", firstSegment: at + 1, firstOffset });
         // A trim takes whole segments, and hides entries of the one that it names.
         assert.equal(
-          firstOffsetOf(partition),
+          logStartOffsetOf(partition),
           Math.max(first, what === "hide" ? firstOffset : base),
         );
       }
-      for (let at = firstOffsetOf(partition); at < end; at++) {
+      for (let at = logStartOffsetOf(partition); at < end; at++) {
         const number = sealed.findIndex(({ base, count }) => at >= base && at < base + count) + 1;
         assert.equal(segmentAt(partition, at).number, number);
       }

@@ -151,7 +151,7 @@ export class MetadataMachine implements StateMachine {
 
 function endedBy({ deleted, firstSegmentMin: firstMin, partitions, topics }: MetadataState): Ended {
   const names = new Map(deleted);
-  for (const { name, bornSegment } of topics.values()) names.set(name, bornSegment);
+  for (const { name, topicEpoch } of topics.values()) names.set(name, topicEpoch);
   const open = new Map<string, number>();
   for (const partition of partitions.values()) {
     open.set(partition.name, openSegmentOf(partition).number);

@@ -14,7 +14,7 @@ import {
 import { type Clock, MalformedError, sleep } from "../../world/mod.ts";
 import {
   OutcomeUnknownError,
-  RefusedError,
+  RejectedError,
   REQUEST_TIMEOUT_MS,
   UnavailableError,
 } from "../common/mod.ts";
@@ -44,12 +44,12 @@ const RETRY_MS = 30;
  * The Raft leader's reply to a proposal of another node: the command's index in the log, and why it was refused. `null`: this
  * node isn't the leader.
  */
-export type ProposeReply = { index: number; refusal: string | null } | null;
+export type ProposeResponse = { index: number; refusal: string | null } | null;
 
 /** Requests are Raft messages (raft/message_codec.ts) and commands (command.ts). */
 export const METADATA_RPC = defineService("metadata", {
   raft: oneWay({ request: RAW }),
-  propose: rpc<Uint8Array, ProposeReply>({ request: RAW }),
+  propose: rpc<Uint8Array, ProposeResponse>({ request: RAW }),
 });
 
 /** Serves {@link METADATA_RPC}. */
@@ -111,7 +111,7 @@ export class Metadata {
       const isOfTopic = change?.kind === "partition" && change.segment === null;
       if (change === null || isOfTopic) this.#topicsVersion++;
       if (change === null) this.#waiters.wakeAll();
-      else if (change.kind === "partition" && !this.#isSealBegun(change)) {
+      else if (change.kind === "partition" && !this.#isSealStarted(change)) {
         this.#waiters.wake(change.partition);
       }
     });
@@ -121,7 +121,7 @@ export class Metadata {
    * Whether a recovery has only begun to seal the partition's open segment. Nobody can go on before it is sealed. Requests
    * for thousands of partitions may wait for that.
    */
-  #isSealBegun(changed: { partition: string; segment: number | null }): boolean {
+  #isSealStarted(changed: { partition: string; segment: number | null }): boolean {
     if (changed.segment === null) return false;
     const partition = this.state.partitions.get(changed.partition);
     const open = partition && openSegmentOf(partition);
@@ -147,7 +147,7 @@ export class Metadata {
    * Proposes `command`, through the Raft leader if that is another node, and resolves when it is applied here. A
    * command may be sent twice if a reply is lost: commands are designed to have one effect.
    *
-   * @throws {RefusedError} if the state machine refuses it.
+   * @throws {RejectedError} if the state machine refuses it.
    * @throws {UnavailableError} if no Raft leader accepted it within `timeoutMs`.
    * @throws {OutcomeUnknownError} if a leader accepted it and didn't reply in time.
    */
@@ -190,11 +190,11 @@ export class Metadata {
         const outcome = await this.#proposeOnce(bytes, timeoutMs);
         if (outcome === "unanswered") isSent = true;
         else if (outcome !== "no leader") {
-          if (!outcome.ok) throw new RefusedError(outcome.reason);
+          if (!outcome.ok) throw new RejectedError(outcome.reason);
           return;
         }
       } catch (error) {
-        if (error instanceof RefusedError) throw error;
+        if (error instanceof RejectedError) throw error;
         if (!(error instanceof PeerUnavailableError)) isSent = true;
       }
       await sleep(this.#clock, RETRY_MS);
@@ -205,7 +205,7 @@ export class Metadata {
    * Handles a proposal of a node that takes this one for the Raft leader. It is never forwarded, so two nodes with old
    * views can't send it back and forth.
    */
-  async proposeHere(command: Uint8Array, timeoutMs: number): Promise<ProposeReply> {
+  async proposeHere(command: Uint8Array, timeoutMs: number): Promise<ProposeResponse> {
     if (!this.#raft.isLeader) return null;
     // ⛔ Check it first. An unreadable command in the log can't be removed, and no node could apply anything after it.
     decodeCommand(command);
@@ -247,14 +247,14 @@ export class Metadata {
     bytes: Uint8Array,
     timeoutMs: number,
   ): Promise<Outcome | "no leader" | "unanswered"> {
-    if (!this.#raft.isLeader) return this.#proposeElsewhere(bytes, timeoutMs);
+    if (!this.#raft.isLeader) return this.#forwardProposal(bytes, timeoutMs);
     return this.#raft.propose(bytes, { timeoutMs }).then(
       ({ result }) => result as Outcome,
       (error) => error instanceof RaftOutcomeUnknownError ? "unanswered" : "no leader",
     );
   }
 
-  async #proposeElsewhere(
+  async #forwardProposal(
     bytes: Uint8Array,
     timeoutMs: number,
   ): Promise<Outcome | "no leader" | "unanswered"> {
@@ -276,17 +276,17 @@ export class Metadata {
  * ⛔ Fields of a command come from clients, and one may be longer than what `decodeCommand` reads. Once that is in Raft's
  * log, every node would stop there, at every start.
  *
- * @throws {RefusedError}
+ * @throws {RejectedError}
  */
 function mustBeReadable(command: Uint8Array): void {
   if (command.length > MAX_COMMAND_BYTES) {
-    throw new RefusedError(`a change has at most ${MAX_COMMAND_BYTES} bytes: make smaller ones`);
+    throw new RejectedError(`a change has at most ${MAX_COMMAND_BYTES} bytes: make smaller ones`);
   }
   try {
     decodeCommand(command);
   } catch (error) {
     if (!(error instanceof MalformedError)) throw error;
-    throw new RefusedError(`a name or value is too long: ${error.message}`);
+    throw new RejectedError(`a name or value is too long: ${error.message}`);
   }
 }
 

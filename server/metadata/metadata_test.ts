@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { fake } from "../../tests/helpers/fake.ts";
 import { type RaftNode, RaftTimeoutError } from "../../raft/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
-import { RefusedError, UnavailableError } from "../common/mod.ts";
+import { RejectedError, UnavailableError } from "../common/mod.ts";
 import type { Peers } from "../rpc/mod.ts";
 import type { Command } from "./command.ts";
 import { MetadataMachine } from "./machine.ts";
@@ -53,10 +53,10 @@ Deno.test("Metadata.propose() refuses a command that no node could read", async 
   const grant = (resources: number, letters: number) => {
     const right = { operation: "read", resource: "topic", isPrefix: false } as const;
     const add = Array.from({ length: resources }, () => ({ ...right, name: "x".repeat(letters) }));
-    return metadata.propose({ kind: "changeRights", user: "u", add, remove: [] }, { timeoutMs: 1 });
+    return metadata.propose({ kind: "alterAcls", user: "u", add, remove: [] }, { timeoutMs: 1 });
   };
-  await assert.rejects(grant(1, 70_000), RefusedError);
-  await assert.rejects(grant(5000, 250), RefusedError, "too long for Raft");
+  await assert.rejects(grant(1, 70_000), RejectedError);
+  await assert.rejects(grant(5000, 250), RejectedError, "too long for Raft");
   assert.equal(proposed.length, 0, "once it is in the log, every node stops there at each start");
   await grant(1, 250);
   assert.equal(proposed.length, 1);

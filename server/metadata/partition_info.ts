@@ -23,7 +23,7 @@ export interface SegmentInfo {
   /** The id of the cluster whose folder of the bucket has this generation's object (`stored.ts`); `null`: none has. */
   stored: string | null;
   /**
-   * SHA-256 of that object's index (`bucket/data_object.ts`), computed from a replica; `null`: it was never uploaded. It stays
+   * SHA-256 of that object's index (`backup/data_object.ts`), computed from a replica; `null`: it was never uploaded. It stays
    * when the object is found missing, so that nobody can put another one in its place.
    */
   sha256: string | null;
@@ -42,7 +42,7 @@ export interface SegmentInfo {
   /** Whether it was sealed by a recovery that was not certain to have every acknowledged entry. */
   mayHaveLost: boolean;
   /** It may have lost entries only because a restore has ended it at the backup's moment. See `isLossy` in `stored.ts`. */
-  isCutByRestore?: true;
+  isTruncatedByRestore?: true;
   /** When it was sealed, milliseconds since 1970 by the proposer's clock; 0: unknown, or not sealed. */
   sealedMs: number;
   /** How often repair has changed `replicas`. */
@@ -65,7 +65,7 @@ export interface TopicInfo {
    * Number of the very first segment of each of its partitions, also of those that are added later. It distinguishes
    * the topic from a deleted one of the same name.
    */
-  readonly bornSegment: number;
+  readonly topicEpoch: number;
   settings: SettingValues;
   /** See `createTopic` in command.ts. */
   readonly owner: string;
@@ -82,11 +82,11 @@ export interface PartitionInfo {
   readonly index: number;
   readonly topic: TopicInfo;
   /** The topic's. With the name it identifies the partition. */
-  readonly bornSegment: number;
-  /** Segments and folded ranges, in order. Trimmed ones are missing, and most of those without entries (`isNeedless`). */
+  readonly topicEpoch: number;
+  /** Segments and folded ranges, in order. Trimmed ones are missing, and most of those without entries (`isUnneeded`). */
   readonly segments: SegmentInfo[];
-  /** Entries before this offset are hidden, even if their segment is still there: see `firstOffsetOf`. */
-  hiddenBefore: number;
+  /** Entries before this offset are hidden, even if their segment is still there: see `logStartOffsetOf`. */
+  deleteRecordsOffset: number;
   /** The last sealed segment whose end knows what its producers sent; `null`: there is none, or it was trimmed. */
   producersSegment: number | null;
   /** The same for the last one with a record of the queues. */
@@ -96,7 +96,7 @@ export interface PartitionInfo {
   /** The shared cursor at the end of the last sealed segment. */
   cursor: number;
   /** First offset of the oldest transaction that was open there; `null`: none was. All before it is decided. */
-  undecidedFrom: number | null;
+  firstUnstableOffset: number | null;
   /** The sealed segments in which transactions were aborted, in order. ⛔ It is replaced, and never changed: reads keep it. */
   aborted: readonly AbortedIn[];
   compaction: CompactionInfo;
@@ -121,7 +121,7 @@ export interface AbortedIn {
 }
 
 /** For all partitions without any. */
-export const NOTHING_ABORTED: readonly AbortedIn[] = [];
+export const NO_ABORTED_TRANSACTIONS: readonly AbortedIn[] = [];
 
 /** What a folded range has besides the fields of a segment. */
 export interface ManifestInfo {

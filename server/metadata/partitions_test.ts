@@ -4,7 +4,7 @@ import type { Command } from "./command.ts";
 import { MetadataMachine } from "./machine.ts";
 import type { Change } from "./outcome.ts";
 import { decodeSnapshot, encodeSnapshot } from "./snapshot.ts";
-import { CLUSTER_PARTITIONS_MAX, firstOffsetOf, type MetadataState, segmentAt } from "./state.ts";
+import { CLUSTER_PARTITIONS_MAX, logStartOffsetOf, type MetadataState, segmentAt } from "./state.ts";
 import { creation, registration, sealing, stateAfter } from "../../tests/helpers/metadata/mod.ts";
 
 const on = (leader: number) => ({ leader, replicas: [1, 2] });
@@ -38,7 +38,7 @@ const segmentsOf = (state: MetadataState) =>
 Deno.test("MetadataState.apply() creates and deletes a topic with all its partitions", () => {
   const state = threePartitions();
   assert.deepEqual(segmentsOf(state), { t: [1], "t/1": [1], "t/2": [1] });
-  const changes = apply(state, { kind: "deleteTopic", topic: "t", bornSegment: 1 });
+  const changes = apply(state, { kind: "deleteTopic", topic: "t", topicEpoch: 1 });
   assert.deepEqual(segmentsOf(state), {});
   assert.deepEqual(changes.at(-1), { kind: "gone", partition: null });
   assert.ok(state.isGone({ partition: "t/2", segment: 1 }));
@@ -48,11 +48,11 @@ Deno.test("MetadataState.apply() never uses a segment number twice, whatever hap
   const state = threePartitions();
   apply(state, seal("t/2", 1, 1));
   apply(state, seal("t/2", 2, 1));
-  apply(state, { kind: "deleteTopic", topic: "t", bornSegment: 1 });
+  apply(state, { kind: "deleteTopic", topic: "t", topicEpoch: 1 });
   // Partition 2 had segment 3, and there is no partition 2 now. When it is added, its numbers are new, too.
   const again = creation([1], { firstSegment: state.firstSegmentOf("t") });
   apply(state, again);
-  const add = { kind: "addPartitions" as const, topic: "t", bornSegment: 4, from: 1 };
+  const add = { kind: "addPartitions" as const, topic: "t", topicEpoch: 4, from: 1 };
   apply(state, { ...add, partitions: [on(1), on(1)] });
   assert.deepEqual(segmentsOf(state), { t: [4], "t/1": [4], "t/2": [4] });
   assert.ok(state.isGone({ partition: "t/2", segment: 3 }));
@@ -62,8 +62,8 @@ Deno.test("MetadataState.apply() never uses a segment number twice, whatever hap
 
 Deno.test("MetadataState.apply() adds partitions once, and only to the named topic", () => {
   const state = threePartitions();
-  const add = { kind: "addPartitions" as const, topic: "t", bornSegment: 1, from: 3 };
-  for (const command of [add, add, { ...add, from: 4, bornSegment: 2 }]) {
+  const add = { kind: "addPartitions" as const, topic: "t", topicEpoch: 1, from: 3 };
+  for (const command of [add, add, { ...add, from: 4, topicEpoch: 2 }]) {
     apply(state, { ...command, partitions: [on(2)] });
   }
   assert.deepEqual(Object.keys(segmentsOf(state)), ["t", "t/1", "t/2", "t/3"]);
@@ -80,7 +80,7 @@ Deno.test("MetadataState counts the partitions that each node leads, also after 
     );
   check(state);
   check(decodeSnapshot(encodeSnapshot(state)));
-  apply(state, { kind: "deleteTopic", topic: "t", bornSegment: 1 });
+  apply(state, { kind: "deleteTopic", topic: "t", topicEpoch: 1 });
   assert.deepEqual([state.leads.of(1), state.leads.of(2)], [0, 1]);
 });
 
@@ -91,12 +91,12 @@ Deno.test("MetadataState.apply() hides exactly the entries before an offset, and
   const partition = state.partitions.get("t/1")!;
   const hide = { kind: "trimPartition" as const, partition: "t/1", firstSegment: 2 };
   apply(state, { ...hide, firstOffset: 7 });
-  assert.equal(firstOffsetOf(partition), 7);
+  assert.equal(logStartOffsetOf(partition), 7);
   assert.deepEqual(partition.segments.map(({ number }) => number), [2, 3]);
   assert.equal(partition.cursor, 7);
   assert.throws(() => segmentAt(partition, 6), /its first offset is 7/);
   apply(state, { ...hide, firstOffset: 6 });
-  assert.equal(firstOffsetOf(partition), 7, "nothing comes back");
+  assert.equal(logStartOffsetOf(partition), 7, "nothing comes back");
   const restored = decodeSnapshot(encodeSnapshot(state));
   assert.deepEqual(restored, state);
 });
@@ -106,15 +106,15 @@ Deno.test("MetadataState.apply() hides nothing of a re-created topic, nor what r
   const hide = { kind: "trimPartition" as const, partition: "t", firstSegment: 1 };
   apply(state, { ...hide, firstOffset: 9 });
   const partition = state.partitions.get("t")!;
-  assert.equal(firstOffsetOf(partition), 9);
+  assert.equal(logStartOffsetOf(partition), 9);
   // Only five of the nine entries have survived.
   apply(state, { kind: "beginSeal", partition: "t", segment: 1 });
   apply(state, seal("t", 1, 1, { expectedNodeEpoch: null, mayHaveLost: true }));
-  assert.equal(firstOffsetOf(partition), 5);
-  apply(state, { kind: "deleteTopic", topic: "t", bornSegment: 1 });
+  assert.equal(logStartOffsetOf(partition), 5);
+  apply(state, { kind: "deleteTopic", topic: "t", topicEpoch: 1 });
   apply(state, creation([1], { firstSegment: 3 }));
   apply(state, { ...hide, firstOffset: 9 });
-  assert.equal(firstOffsetOf(state.partitions.get("t")!), 0);
+  assert.equal(logStartOffsetOf(state.partitions.get("t")!), 0);
 });
 
 Deno.test("PartitionInfo.producersSegment is the last one that knows producers, until it is trimmed", () => {
@@ -129,17 +129,17 @@ Deno.test("PartitionInfo.producersSegment is the last one that knows producers, 
   // A client's trim leaves it to the leader, who writes the producers into the open segment first.
   const trim = { kind: "trimPartition" as const, partition: "t", firstSegment: 3 };
   apply(state, { ...trim, firstOffset: 10 });
-  assert.deepEqual([known(), firstOffsetOf(partition)], [1, 10]);
+  assert.deepEqual([known(), logStartOffsetOf(partition)], [1, 10]);
   assert.deepEqual(partition.segments.map(({ number }) => number), [1, 2, 3]);
   apply(state, { ...trim, firstOffset: 0 });
-  assert.deepEqual([known(), firstOffsetOf(partition)], [null, 10]);
+  assert.deepEqual([known(), logStartOffsetOf(partition)], [null, 10]);
   assert.deepEqual(partition.segments.map(({ number }) => number), [3]);
 });
 
 Deno.test("MetadataMachine.isPermanentlyEnded() knows the partitions of deleted topics", () => {
   const state = threePartitions();
   apply(state, seal("t/1", 1, 2));
-  apply(state, { kind: "deleteTopic", topic: "t", bornSegment: 1 });
+  apply(state, { kind: "deleteTopic", topic: "t", topicEpoch: 1 });
   apply(state, creation([1], { firstSegment: 3, settings: {} }));
   const machine = new MetadataMachine();
   machine.restore(encodeSnapshot(state), 1);
@@ -163,14 +163,14 @@ Deno.test("MetadataState.apply() gives each owner a share of the partitions, als
   const add = {
     kind: "addPartitions" as const,
     topic: "a",
-    bornSegment: 1,
+    topicEpoch: 1,
     from: Math.floor(2 * all / 9),
   };
   assert.ok(!state.apply({ ...add, partitions: [on(1)] }, []).ok);
   state = decodeSnapshot(encodeSnapshot(state));
   assert.ok(!created("m2", "mallory", 1).ok);
   assert.deepEqual(created("$own", "", 1), { ok: true });
-  apply(state, { kind: "deleteTopic", topic: "m1", bornSegment: 1 });
+  apply(state, { kind: "deleteTopic", topic: "m1", topicEpoch: 1 });
   assert.deepEqual(created("m2", "mallory", 1), { ok: true });
   assert.deepEqual(state.apply({ ...add, partitions: [on(1)] }, []), { ok: true });
 });

@@ -5,10 +5,10 @@
  */
 
 import { type SettingValues, valueOf } from "../common/mod.ts";
-import { roomIn, Shares } from "../quotas/shares.ts";
+import { capacityIn, Shares } from "../quotas/shares.ts";
 import { type CommandOf, mergeSettings } from "./command.ts";
 import { DeletedQueues } from "./deleted_queues.ts";
-import { LETTER_SETTINGS, type LetterChoice, withChoice } from "./letter_choices.ts";
+import { DEAD_LETTER_SETTINGS, type DeadLetterSettingChange, withChoice } from "./dead_letter_setting_changes.ts";
 import type { TopicInfo } from "./partition_info.ts";
 import type { MetadataState } from "./state.ts";
 import { TOPIC_SETTINGS } from "./topic_settings.ts";
@@ -22,7 +22,7 @@ export const QUEUE_PARTITIONS_MAX = 150_000;
 
 /** A queue on a topic. It never changes. */
 export interface QueueInfo
-  extends Omit<CommandOf<"createQueue">, "bornSegment" | "isExplicit" | "kind"> {
+  extends Omit<CommandOf<"createQueue">, "topicEpoch" | "isExplicit" | "kind"> {
   /** ⛔ No two queues ever have the same. So one that is created again, or whose topic is, knows nothing of the old one. */
   readonly id: number;
   /** How many partitions the topic had then. In later ones the queue begins at the first message. */
@@ -35,7 +35,7 @@ export interface QueueSettingsInfo {
   readonly owner: string;
   readonly settings: SettingValues;
   /** Who has chosen the settings of dead letters. A reset may remain here when `settings` is empty. */
-  readonly choices: readonly LetterChoice[];
+  readonly choices: readonly DeadLetterSettingChange[];
 }
 
 /** The commands about queues. */
@@ -66,7 +66,7 @@ export class QueueTable {
   }
 
   /** The largest number of queues that one topic has. */
-  get mostOfOneTopic(): number {
+  get queuesPerTopicMax(): number {
     return this.#byTopic.values().reduce((most, { size }) => Math.max(most, size), 0);
   }
 
@@ -85,10 +85,10 @@ export class QueueTable {
       return null;
     }
     if (command.kind === "configureQueue") return this.#configure(command);
-    const { bornSegment, isExplicit, kind: _, ...queue } = command;
+    const { topicEpoch, isExplicit, kind: _, ...queue } = command;
     const topic = topics.get(queue.topic);
-    if (topic?.bornSegment !== bornSegment || this.of(queue.topic).has(queue.name)) return null;
-    if (!isExplicit && this.refusalOf(topic, queue) !== null) return null;
+    if (topic?.topicEpoch !== topicEpoch || this.of(queue.topic).has(queue.name)) return null;
+    if (!isExplicit && this.rejectionOf(topic, queue) !== null) return null;
     const problem = this.problemWith({ ...queue, partitions: topic.partitions.length });
     if (problem !== null) return problem;
     this.add({ ...queue, id: ++this.lastId, partitions: topic.partitions.length });
@@ -100,7 +100,7 @@ export class QueueTable {
    * Says why a worker may not create this queue by taking from it; `null`: it may, or the queue exists.
    * ⛔ O4: a deleted queue stays deleted. Otherwise a worker that still runs gets all finished jobs again.
    */
-  refusalOf(
+  rejectionOf(
     topic: Pick<TopicInfo, "name" | "settings">,
     { isShareGroup, name }: Pick<QueueInfo, "isShareGroup" | "name">,
   ): string | null {
@@ -123,20 +123,20 @@ export class QueueTable {
     // Without rights there are no users to leave room for.
     const room = owner === ""
       ? TOPIC_QUEUES_MAX - total
-      : Math.max(roomIn({ max: TOPIC_QUEUES_MAX, total, used }), Number(used === 0));
+      : Math.max(capacityIn({ max: TOPIC_QUEUES_MAX, total, used }), Number(used === 0));
     if (total >= TOPIC_QUEUES_MAX || room <= 0) {
       return `${topic} has ${total} of at most ${TOPIC_QUEUES_MAX} queues, and ${used} of them are ` +
         `those of ${who}, which is its limit: walrus cli queues lists them, ` +
         `walrus cli queues delete removes one`;
     }
     const shares = this.#partitionShares;
-    if (partitions > 0 && partitions > shares.roomFor(owner)) {
+    if (partitions > 0 && partitions > shares.capacityFor(owner)) {
       const { max, total } = shares, used = shares.usedBy(owner);
       return `a queue on ${topic} needs ${partitions} partitions. The cluster's queues have ` +
         `${total} of at most ${max}, and ${used} of them are in queues of ${who}: ` +
         `delete some, or use a topic with fewer partitions`;
     }
-    if (this.#shares.roomFor(owner) > 0) return null;
+    if (this.#shares.capacityFor(owner) > 0) return null;
     return `the cluster has ${this.#shares.total} of at most ${CLUSTER_QUEUES_MAX} queues, and ` +
       `${this.#shares.usedBy(owner)} of them are those of ${owner || "nobody"}: delete some`;
   }
@@ -153,7 +153,7 @@ export class QueueTable {
   }
 
   /** The topic has this many partitions now. */
-  notePartitions(topic: string, count: number): void {
+  updatePartitions(topic: string, count: number): void {
     const before = this.#partitionCounts.get(topic);
     if (before === undefined) return;
     this.#partitionCounts.set(topic, count);
@@ -192,7 +192,7 @@ export class QueueTable {
     const shares = this.#partitionShares;
     if (max >= shares.max) return null;
     const total = shares.total + proposed, used = shares.usedBy(owner) + proposed;
-    if (partitions <= (owner === "" ? max - total : roomIn({ max, total, used }))) return null;
+    if (partitions <= (owner === "" ? max - total : capacityIn({ max, total, used }))) return null;
     return `a queue on ${topic} needs ${partitions} partitions. The cluster's queues have ${total}, ` +
       `this node's memory allows ${max}, and a user has a share of that. Delete some, or raise --memory`;
   }
@@ -234,7 +234,7 @@ export class QueueTable {
     const settings = mergeSettings(known?.settings ?? {}, { before, wanted });
     if (known !== undefined) this.#shares.add(known.owner, -1);
     let choices = known?.choices ?? [];
-    for (const setting of LETTER_SETTINGS) {
+    for (const setting of DEAD_LETTER_SETTINGS) {
       const value = settings[setting];
       const isConfirmed = confirmed.includes(setting) && value === wanted[setting];
       if (value === known?.settings[setting] && !isConfirmed) continue;

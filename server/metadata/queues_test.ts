@@ -37,7 +37,7 @@ function fill(state: MetadataState, { owner, topic }: { owner: string; topic: st
       kind: "createQueue",
       name: `${owner}${count}`,
       topic,
-      bornSegment: state.topics.get(topic)!.bornSegment,
+      topicEpoch: state.topics.get(topic)!.topicEpoch,
       owner,
       isShareGroup: false,
       isExplicit: true,

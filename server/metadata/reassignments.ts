@@ -25,7 +25,7 @@ export function applyReassignment(
 ): string | null {
   const { assignments, replicationFactor } = command;
   const topic = state.topics.get(command.topic);
-  if (topic?.bornSegment !== command.bornSegment) return `topic ${command.topic} was deleted`;
+  if (topic?.topicEpoch !== command.topicEpoch) return `topic ${command.topic} was deleted`;
   if (topic.reassignments !== command.expectedReassignments) {
     return `topic ${topic.name} was reassigned meanwhile`;
   }

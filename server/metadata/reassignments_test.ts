@@ -13,7 +13,7 @@ function setUp() {
   const topic = state.topics.get("t")!;
   const reassign = (fields: Partial<CommandOf<"reassignTopic">>) => {
     const command = encodeCommand({
-      ...{ kind: "reassignTopic", topic: "t", bornSegment: 1, replicationFactor: 3 },
+      ...{ kind: "reassignTopic", topic: "t", topicEpoch: 1, replicationFactor: 3 },
       ...{ expectedReassignments: topic.reassignments, assignments: [], ...fields },
     });
     return state.apply(decodeCommand(command), []).ok;
@@ -46,7 +46,7 @@ Deno.test("reassignTopic changes nothing if a part of it is impossible", () => {
   const { reassign, state } = setUp();
   const before = encodeSnapshot(state);
   const good = { index: 0, nodes: [1, 2, 3] };
-  assert.equal(reassign({ bornSegment: 2 }), false);
+  assert.equal(reassign({ topicEpoch: 2 }), false);
   assert.equal(reassign({ replicationFactor: 0 }), false);
   assert.equal(reassign({ assignments: [good, { ...good, index: 2 }] }), false);
   assert.equal(reassign({ assignments: [good, { index: 1, nodes: [1] }] }), false);
@@ -57,6 +57,6 @@ Deno.test("addPartitions ignores an assignment for an earlier replication factor
   const { reassign, state, topic } = setUp();
   reassign({});
   const partitions = [{ leader: 1, replicas: [1], assigned: [1] }];
-  state.apply({ kind: "addPartitions", topic: "t", bornSegment: 1, from: 2, partitions }, []);
+  state.apply({ kind: "addPartitions", topic: "t", topicEpoch: 1, from: 2, partitions }, []);
   assert.equal(topic.partitions[2]!.assigned, undefined);
 });

@@ -59,7 +59,7 @@ export function applyRewrite(
   changes: Change[],
 ): string | null {
   const partition = state.partitions.get(command.partition);
-  if (partition?.bornSegment !== command.bornSegment) return `${command.partition} was deleted`;
+  if (partition?.topicEpoch !== command.topicEpoch) return `${command.partition} was deleted`;
   const problem = command.kind === "beginRewrite"
     ? begin(partition, command)
     : command.kind === "replaceSegments"
@@ -145,7 +145,7 @@ function replace(
   }
   // ⛔ It keeps the lowest number, which is its leader epoch. A client that has read in the first segment asks where that
   // epoch ends. The end of an earlier one would tell it that messages were truncated.
-  const { isCutByRestore: _, stateBytes: _removed, ...first } = old[0]!;
+  const { isTruncatedByRestore: _, stateBytes: _removed, ...first } = old[0]!;
   const mayHaveLost = old.some((segment) => segment.mayHaveLost);
   segments.splice(at, old.length, {
     ...first,
@@ -162,7 +162,7 @@ function replace(
     // ⛔ It goes on counting, so that a repair of the old log is refused: its node doesn't hold the new one.
     replicaChanges: first.replicaChanges + 1,
     timestampMsMax: command.timestampMsMax,
-    ...mayHaveLost && !old.some(isLossy) && { isCutByRestore: true },
+    ...mayHaveLost && !old.some(isLossy) && { isTruncatedByRestore: true },
   });
   return null;
 }

@@ -11,7 +11,7 @@ import { TOMBSTONE_DATES_MAX } from "./rewrites.ts";
 import { decodeSnapshot, encodeSnapshot } from "./snapshot.ts";
 import { isLossy } from "./stored.ts";
 
-const NAMES = { partition: "t", bornSegment: 1 };
+const NAMES = { partition: "t", topicEpoch: 1 };
 
 function begin(generation: number, nodeEpoch = "r1", segment = 1): Command {
   return { kind: "beginRewrite", ...NAMES, generation, segment, node: 1, nodeEpoch };
@@ -55,7 +55,7 @@ function setUp(second: Partial<CommandOf<"sealSegment">> = {}) {
 Deno.test("replaceSegments doesn't take the end of a restore for a loss, nor a loss for that", () => {
   for (const hasLoss of [false, true]) {
     const { apply, partition } = setUp({ mayHaveLost: hasLoss });
-    Object.assign(partition.segments[0]!, { mayHaveLost: true, isCutByRestore: true });
+    Object.assign(partition.segments[0]!, { mayHaveLost: true, isTruncatedByRestore: true });
     apply(swap());
     const joined = partition.segments[0]!;
     assert.deepEqual([joined.count, joined.mayHaveLost, isLossy(joined)], [20, true, hasLoss]);
@@ -94,7 +94,7 @@ Deno.test("replaceSegments is refused with too few copies, other segments, or an
   const { apply } = setUp();
   assert.match(apply(swap({ replicas: [1, 9] })), /only 1 of the nodes/);
   assert.match(apply(swap({ count: 19 })), /19 offsets/);
-  assert.match(apply(swap({ bornSegment: 2 })), /was deleted/);
+  assert.match(apply(swap({ topicEpoch: 2 })), /was deleted/);
   assert.match(
     apply(swap({ segments: [{ number: 1, generation: 5 }], count: 10 })),
     /have changed/,
@@ -103,7 +103,7 @@ Deno.test("replaceSegments is refused with too few copies, other segments, or an
   assert.match(apply(swap()), /have changed/);
   const other = setUp();
   const before = { "cleanup.policy": "compact" };
-  other.apply({ kind: "changeSettings", topic: "t", bornSegment: 1, settings: {}, before });
+  other.apply({ kind: "changeSettings", topic: "t", topicEpoch: 1, settings: {}, before });
   assert.match(other.apply(swap()), /no longer compacted/);
 });
 

@@ -50,8 +50,8 @@ export function endOfSegment(partition: PartitionInfo, number: number): number |
 }
 
 /** Offset of the first entry that is not trimmed, or of the next one to come. */
-export function firstOffsetOf(partition: PartitionInfo): number {
-  return Math.max(partition.segments[0]!.baseOffset, partition.hiddenBefore);
+export function logStartOffsetOf(partition: PartitionInfo): number {
+  return Math.max(partition.segments[0]!.baseOffset, partition.deleteRecordsOffset);
 }
 
 /**
@@ -60,11 +60,11 @@ export function firstOffsetOf(partition: PartitionInfo): number {
  * @throws {TrimmedError} if the entry was trimmed.
  */
 export function segmentAt(partition: PartitionInfo, offset: number): SegmentInfo {
-  if (offset < firstOffsetOf(partition)) {
+  if (offset < logStartOffsetOf(partition)) {
     throw new TrimmedError({
       topic: partition.name,
       offset,
-      firstOffset: firstOffsetOf(partition),
+      firstOffset: logStartOffsetOf(partition),
     });
   }
   const { segments } = partition;

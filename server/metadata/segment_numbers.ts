@@ -6,7 +6,7 @@
  */
 
 import { INT32_MAX } from "../../world/mod.ts";
-import { RefusedError } from "../common/mod.ts";
+import { RejectedError } from "../common/mod.ts";
 
 /** ⛔ A segment with this number is never sealed: its successor would have no leader epoch. */
 export const SEGMENT_NUMBER_MAX: number = INT32_MAX;
@@ -16,10 +16,10 @@ export const SEGMENT_NUMBER_MAX: number = INT32_MAX;
  */
 export const WRITABLE_SEGMENT_NUMBER_MAX = 2_000_000_000;
 
-/** @throws {RefusedError} if the segment's number is too high for new messages. */
+/** @throws {RejectedError} if the segment's number is too high for new messages. */
 export function mustBeWritable(partition: string, segment: number): void {
   if (segment <= WRITABLE_SEGMENT_NUMBER_MAX) return;
-  throw new RefusedError(
+  throw new RejectedError(
     `${partition} has used its ${WRITABLE_SEGMENT_NUMBER_MAX} segment numbers, and is read-only: ` +
       `write to a topic with another name`,
   );

@@ -47,7 +47,7 @@ import type {
 } from "./partition_info.ts";
 import { partitionName } from "./partition_name.ts";
 import { NEVER_COMPACTED } from "./rewrites.ts";
-import { MetadataState, NOTHING_ABORTED } from "./state.ts";
+import { MetadataState, NO_ABORTED_TRANSACTIONS } from "./state.ts";
 import { estimatedSnapshotBytes } from "./snapshot_size.ts";
 import { StateCapture } from "./state_capture.ts";
 import type { QueueInfo, QueueSettingsInfo } from "./queues.ts";
@@ -58,7 +58,7 @@ import type { UserInfo } from "./users.ts";
 const STATE_OPEN = 0;
 const STATE_SEALING = 1;
 const STATE_SEALED = 2;
-const CUT_BY_RESTORE = 2;
+const TRUNCATED_BY_RESTORE = 2;
 /** Bytes between two pauses: about 130 partitions. */
 const STEP_BYTES = 16 * 1024;
 
@@ -72,7 +72,7 @@ const HEAD = struct({
   firstSegmentMin: u32,
   nodes: list(nodeInfo),
   draining: list(u32),
-  givenUp: list(u32),
+  declaredLost: list(u32),
   expectedNodes: u32,
   /** The incarnations of removed nodes. */
   removed: list(string),
@@ -97,7 +97,7 @@ const TOPIC: Field<Omit<TopicInfo, "leads" | "partitions">> = struct({
   replicationFactor: u32,
   reassignments: u32,
   durability,
-  bornSegment: u32,
+  topicEpoch: u32,
   settings: topicSettings,
   owner: string,
 });
@@ -117,11 +117,11 @@ const MANIFEST = struct<ManifestInfo>({
   first: segmentSize,
 });
 
-const TRANSACTIONS = struct<Pick<PartitionInfo, "aborted" | "undecidedFrom">>({
-  undecidedFrom: orNull(u64),
+const TRANSACTIONS = struct<Pick<PartitionInfo, "aborted" | "firstUnstableOffset">>({
+  firstUnstableOffset: orNull(u64),
   aborted: mapped(list(ABORTED_IN), {
     from: (aborted) => [...aborted],
-    to: (aborted) => aborted.length === 0 ? NOTHING_ABORTED : aborted,
+    to: (aborted) => aborted.length === 0 ? NO_ABORTED_TRANSACTIONS : aborted,
   }),
 });
 
@@ -212,7 +212,7 @@ function encodeHead(state: MetadataState): ByteWriter {
     firstSegmentMin: state.firstSegmentMin,
     nodes: [...state.nodes.values()],
     draining: [...state.draining],
-    givenUp: [...state.givenUp],
+    declaredLost: [...state.declaredLost],
     expectedNodes: state.expectedNodes,
     removed: [...state.removed],
     nodeSettings: [...state.nodeSettings].map(([node, settings]) => ({ node, settings })),
@@ -248,8 +248,8 @@ function encodeHead(state: MetadataState): ByteWriter {
  * | 4 + 4 n | the nodes that it is assigned to |
  */
 function writePartition(writer: ByteWriter, partition: PartitionInfo, epochs: Epochs): void {
-  const { compaction, cursor, hiddenBefore, producersSegment, segments } = partition;
-  writer.u64(cursor).u64(hiddenBefore).u32(producersSegment ?? 0).u32(
+  const { compaction, cursor, deleteRecordsOffset, producersSegment, segments } = partition;
+  writer.u64(cursor).u64(deleteRecordsOffset).u32(producersSegment ?? 0).u32(
     partition.queuesSegment ?? 0,
   );
   writer.u32(partition.listsFrom ?? 0).u32(partition.foldCount ?? 0);
@@ -284,7 +284,7 @@ function writeSegment(writer: ByteWriter, segment: SegmentInfo, epochs: Epochs):
   nodeIds.write(writer, segment.replicas);
   writer.u8(stateByte(segment)).u64(segment.count ?? 0).u64(segment.length ?? 0);
   writer.u64(segment.bytes ?? 0).u8(
-    segment.isCutByRestore ? CUT_BY_RESTORE : Number(segment.mayHaveLost),
+    segment.isTruncatedByRestore ? TRUNCATED_BY_RESTORE : Number(segment.mayHaveLost),
   );
   writer.u64(segment.sealedMs).u32(segment.replicaChanges);
   timestamp.write(writer, segment.timestampMsMax);
@@ -315,7 +315,7 @@ export function* decodeSnapshotInSteps(bytes: Uint8Array): Generator<void, Metad
   for (const node of head.nodes) state.nodes.set(node.id, node);
   state.expectedNodes = head.expectedNodes;
   for (const id of head.draining) state.draining.add(id);
-  for (const id of head.givenUp) state.givenUp.add(id);
+  for (const id of head.declaredLost) state.declaredLost.add(id);
   for (const incarnation of head.removed) state.removed.add(incarnation);
   for (const { node, settings } of head.nodeSettings) state.nodeSettings.set(node, settings);
   const { lastVersion, rights, secret, users } = USERS.read(reader);
@@ -349,7 +349,7 @@ interface Context {
 function* readTopic(reader: ByteReader, context: Context): Generator<void> {
   const { state } = context;
   const fields = TOPIC.read(reader);
-  const { bornSegment, name } = fields;
+  const { topicEpoch, name } = fields;
   const topic: TopicInfo = { ...fields, partitions: [], leads: new LeaderCounts() };
   state.topics.set(name, topic);
   const count = reader.u32();
@@ -358,9 +358,9 @@ function* readTopic(reader: ByteReader, context: Context): Generator<void> {
       name: partitionName(name, index),
       index,
       topic,
-      bornSegment,
+      topicEpoch,
       cursor: reader.u64(),
-      hiddenBefore: reader.u64(),
+      deleteRecordsOffset: reader.u64(),
       producersSegment: reader.u32() || null,
       queuesSegment: reader.u32() || null,
       listsFrom: reader.u32() || null,
@@ -433,7 +433,7 @@ function readSegment(
     timestampMsMax,
   };
   // A spread would reserve room for these rare fields in every segment.
-  if (loss === CUT_BY_RESTORE) segment.isCutByRestore = true;
+  if (loss === TRUNCATED_BY_RESTORE) segment.isTruncatedByRestore = true;
   if (reader.bool()) segment.stateBytes = reader.u64();
   return reader.bool() ? { ...segment, manifest: MANIFEST.read(reader) } : segment;
 }

@@ -13,7 +13,7 @@ const BYTES = { partition: 128, segment: 116, aborted: 21 } as const;
 /** From this size on, `check` warns. */
 export const METADATA_WARNING_BYTES: number = MAX_SNAPSHOT_BYTES / 2;
 /** From this size on, `segment.ms` and `local.retention.ms` seal no segments. */
-export const METADATA_CROWDED_BYTES: number = MAX_SNAPSHOT_BYTES * 3 / 4;
+export const METADATA_SOFT_LIMIT_BYTES: number = MAX_SNAPSHOT_BYTES * 3 / 4;
 
 /**
  * Estimates the size of a snapshot from the partitions and their entries. The size of the last snapshot wouldn't do: with a

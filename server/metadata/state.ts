@@ -8,7 +8,7 @@ import type { SettingValues } from "../common/mod.ts";
 import type { Change, Outcome } from "./outcome.ts";
 import {
   endOfSegment,
-  firstOffsetOf,
+  logStartOffsetOf,
   foldedRangeOf,
   indexFrom,
   openSegmentOf,
@@ -30,9 +30,9 @@ import { inheritBackupSetting } from "./dead_letter_topics.ts";
 import { applyFold } from "./folds.ts";
 import { applyImport } from "./imports.ts";
 import { LeaderCounts } from "./leader_counts.ts";
-import { otherDiskText, removedText } from "./node_refusals.ts";
+import { otherDiskText, removedText } from "./node_rejections.ts";
 import {
-  NOTHING_ABORTED,
+  NO_ABORTED_TRANSACTIONS,
   type PartitionInfo,
   type SegmentInfo,
   type TopicInfo,
@@ -43,7 +43,7 @@ import { applyRewrite, isPassed, NEVER_COMPACTED } from "./rewrites.ts";
 import { isMostlyState } from "./queue_state_bytes.ts";
 import { applyRotation, FIRST_SECRET, type SecretState } from "./secret_state.ts";
 import { QueueTable } from "./queues.ts";
-import { applyStored, isReleased } from "./stored.ts";
+import { applyStored, isOffloaded } from "./stored.ts";
 import { retentionIn } from "./topic_settings.ts";
 import { UserTable } from "./users.ts";
 
@@ -68,7 +68,7 @@ export class MetadataState {
   /** Nodes that are being removed: they get nothing new. */
   readonly draining: Set<number> = new Set();
   /** The ones of these that will never come back: nothing waits for them. */
-  readonly givenUp: Set<number> = new Set();
+  readonly declaredLost: Set<number> = new Set();
   /** Incarnations of removed nodes: they can't register again. */
   readonly removed: Set<string> = new Set();
   /**
@@ -119,9 +119,9 @@ export class MetadataState {
         return this.#sealSegment(command, changes);
       case "drainNode":
         return this.#drainNode(command.id, changes);
-      case "giveUpNode": {
+      case "declareNodeLost": {
         const problem = this.#drainNode(command.id, changes);
-        if (problem === null) this.givenUp.add(command.id);
+        if (problem === null) this.declaredLost.add(command.id);
         return problem;
       }
       case "expectNodes":
@@ -147,7 +147,7 @@ export class MetadataState {
         return this.#addPartitions(command, changes);
       case "putUser":
       case "removeUser":
-      case "changeRights":
+      case "alterAcls":
         return this.users.apply(command, changes);
       case "beginRewrite":
       case "replaceSegments":
@@ -165,7 +165,7 @@ export class MetadataState {
       case "configureNodes":
         return this.#configureNodes(command);
       case "storeSegments":
-      case "releaseSegments":
+      case "offloadSegments":
         return applyStored(this, command, changes);
       case "foldSegments":
       case "trimFolded":
@@ -173,7 +173,7 @@ export class MetadataState {
         return applyFold(this, command, changes);
       case "claimBackup":
       case "reportBackupConflict":
-      case "reportBackupDamage":
+      case "reportBackupCorruption":
       case "moveBackup":
         return applyBackupCommand(this, command);
       case "rotateSecret":
@@ -237,7 +237,7 @@ export class MetadataState {
       replicationFactor,
       reassignments: 0,
       durability,
-      bornSegment: firstSegment,
+      topicEpoch: firstSegment,
       settings,
       owner,
       partitions: [],
@@ -250,7 +250,7 @@ export class MetadataState {
 
   #addPartitions(command: CommandOf<"addPartitions">, changes: Change[]): string | null {
     const topic = this.topics.get(command.topic);
-    if (topic?.bornSegment !== command.bornSegment || topic.partitions.length !== command.from) {
+    if (topic?.topicEpoch !== command.topicEpoch || topic.partitions.length !== command.from) {
       return null;
     }
     const { length } = command.partitions;
@@ -271,7 +271,7 @@ export class MetadataState {
     if (isInternal(name)) return null;
     const quota = owner === "" ? Infinity : this.users.byName.get(owner)?.quota.partitions ?? null;
     const { max, total } = this.shares;
-    if (count <= this.shares.roomFor(owner, quota)) {
+    if (count <= this.shares.capacityFor(owner, quota)) {
       return this.queues.problemWithPartitions(name, count);
     }
     const used = this.shares.usedBy(owner);
@@ -297,21 +297,21 @@ export class MetadataState {
         name: partitionName(topic.name, index),
         index,
         topic,
-        bornSegment: topic.bornSegment,
+        topicEpoch: topic.topicEpoch,
         segments: [
-          this.#openSegment(topic.bornSegment, {
+          this.#openSegment(topic.topicEpoch, {
             baseOffset: 0,
             leader,
             replicas: sets.get(nodes)!,
           }),
         ],
-        hiddenBefore: 0,
+        deleteRecordsOffset: 0,
         producersSegment: null,
         queuesSegment: null,
         listsFrom: null,
         cursor: 0,
-        undecidedFrom: null,
-        aborted: NOTHING_ABORTED,
+        firstUnstableOffset: null,
+        aborted: NO_ABORTED_TRANSACTIONS,
         compaction: NEVER_COMPACTED,
         // The factor may have changed since the command was proposed.
         ...nodes.assigned?.length === topic.replicationFactor &&
@@ -329,7 +329,7 @@ export class MetadataState {
     this.partitions.set(partition.name, partition);
     this.#leads(partition, openSegmentOf(partition).leader, 1);
     this.shares.add(topic.owner, 1);
-    this.queues.notePartitions(topic.name, topic.partitions.length);
+    this.queues.updatePartitions(topic.name, topic.partitions.length);
   }
 
   #leads({ topic }: PartitionInfo, node: number, count: 1 | -1): void {
@@ -367,14 +367,14 @@ export class MetadataState {
     const isDropped = command.hasQueues && noteQueues(partition, command);
     // Entries that were hidden may be lost now. What takes their offsets is new.
     const baseOffset = segment.baseOffset + command.count;
-    partition.hiddenBefore = Math.min(partition.hiddenBefore, baseOffset);
-    partition.cursor = Math.max(command.cursor, firstOffsetOf(partition));
+    partition.deleteRecordsOffset = Math.min(partition.deleteRecordsOffset, baseOffset);
+    partition.cursor = Math.max(command.cursor, logStartOffsetOf(partition));
     partition.segments.push(this.#openSegment(segment.number + 1, {
       baseOffset,
       leader: command.nextLeader,
       replicas: this.shared(command.nextReplicas),
     }));
-    if (isNeedless(partition, segment)) partition.segments.splice(-2, 1);
+    if (isUnneeded(partition, segment)) partition.segments.splice(-2, 1);
     this.#leads(partition, segment.leader, -1);
     this.#leads(partition, command.nextLeader, 1);
     changes.push({ kind: "partition", partition: command.partition, segment: segment.number });
@@ -384,7 +384,7 @@ export class MetadataState {
 
   #deleteTopic(command: CommandOf<"deleteTopic">, changes: Change[]): string | null {
     const topic = this.topics.get(command.topic);
-    if (topic?.bornSegment !== command.bornSegment) return null;
+    if (topic?.topicEpoch !== command.topicEpoch) return null;
     this.topics.delete(topic.name);
     if (this.queues.deleteAllOf(topic.name)) changes.push({ kind: "queues" });
     this.leads.subtract(topic.leads);
@@ -419,8 +419,8 @@ export class MetadataState {
     const { firstOffset, firstSegment } = command;
     // ⛔ The offset counts only in its own segment. The topic may have been re-created since the command was proposed.
     const end = firstOffset > 0 ? endOfSegment(partition, firstSegment) : undefined;
-    const isHiding = end !== undefined && firstOffset > firstOffsetOf(partition);
-    if (isHiding) partition.hiddenBefore = Math.min(firstOffset, end);
+    const advancesLogStart = end !== undefined && firstOffset > logStartOffsetOf(partition);
+    if (advancesLogStart) partition.deleteRecordsOffset = Math.min(firstOffset, end);
     // ⛔ A client's trim must not make the leader forget producers: a batch that is sent again would be stored twice. The
     // leader itself (`firstOffset` 0) has written them into the open segment before.
     // The same holds for the queues.
@@ -436,14 +436,14 @@ export class MetadataState {
     const isJoined = partition.segments[goes]!.number > stays &&
       (partition.segments[goes - 1]?.generation ?? 0) > 0;
     if (isJoined) goes--;
-    if (goes === 0 && !isHiding) return null;
+    if (goes === 0 && !advancesLogStart) return null;
     partition.segments.splice(0, goes);
     if ((partition.aborted[0]?.segment ?? stays) < stays) {
       partition.aborted = partition.aborted.filter(({ segment }) => segment >= stays);
     }
     if ((partition.producersSegment ?? stays) < stays) partition.producersSegment = null;
     if ((queuesSegment ?? stays) < stays) partition.queuesSegment = null;
-    partition.cursor = Math.max(partition.cursor, firstOffsetOf(partition));
+    partition.cursor = Math.max(partition.cursor, logStartOffsetOf(partition));
     changes.push({ kind: "partition", partition: partition.name, segment: null });
     if (goes > 0) changes.push({ kind: "gone", partition: partition.name });
     return null;
@@ -451,13 +451,13 @@ export class MetadataState {
 
   #changeSettings(command: CommandOf<"changeSettings">, changes: Change[]): string | null {
     const topic = this.topics.get(command.topic);
-    if (topic?.bornSegment !== command.bornSegment) return null;
+    if (topic?.topicEpoch !== command.topicEpoch) return null;
     const { before, settings: wanted } = command;
     topic.settings = mergeSettings(topic.settings, { before, wanted });
     const changed = [topic, ...inheritBackupSetting(this, topic)];
     for (const { index, name, segments } of changed.flatMap(({ partitions }) => partitions)) {
       // Released segments may have to come back now.
-      if (index > 0 && !segments.some(isReleased)) continue;
+      if (index > 0 && !segments.some(isOffloaded)) continue;
       changes.push({ kind: "partition", partition: name, segment: null });
     }
     return null;
@@ -497,7 +497,7 @@ export class MetadataState {
     },
   ): boolean {
     const partition = this.partitions.get(name);
-    if (partition === undefined) return segment < this.bornSegmentOf(name);
+    if (partition === undefined) return segment < this.topicEpochOf(name);
     if (segment >= openSegmentOf(partition).number) return false;
     const info = segmentOf(partition, segment);
     if (info === undefined) return foldedRangeOf(partition, segment) === undefined;
@@ -505,9 +505,9 @@ export class MetadataState {
   }
 
   /** The number of the partition's very first segment. If the partition doesn't exist: the one that it would get. */
-  bornSegmentOf(partition: string): number {
+  topicEpochOf(partition: string): number {
     const topic = topicOfPartition(partition);
-    return this.topics.get(topic)?.bornSegment ?? this.firstSegmentOf(topic);
+    return this.topics.get(topic)?.topicEpoch ?? this.firstSegmentOf(topic);
   }
 
   #drainNode(id: number, changes: Change[]): string | null {
@@ -534,7 +534,7 @@ export class MetadataState {
     this.nodes.delete(id);
     this.nodeSettings.delete(id);
     this.draining.delete(id);
-    this.givenUp.delete(id);
+    this.declaredLost.delete(id);
     changes.push({ kind: "node", id });
     return null;
   }
@@ -611,9 +611,9 @@ function noteProducers(
   seal: CommandOf<"sealSegment">,
   baseOffset: number,
 ): void {
-  const { abortedFrom, count, segment, undecidedFrom } = seal;
+  const { abortedFrom, count, segment, firstUnstableOffset } = seal;
   partition.producersSegment = segment;
-  partition.undecidedFrom = undecidedFrom;
+  partition.firstUnstableOffset = firstUnstableOffset;
   if (abortedFrom === null || count === 0) return;
   partition.aborted = [...partition.aborted, {
     segment,
@@ -633,7 +633,7 @@ function noteQueues(
   partition.listsFrom = listsFrom;
   // ⛔ A segment without entries stays while a list in it may be in use.
   for (let index = indexFrom(partition, listsFrom ?? segment) - 1; index >= from; index--) {
-    if (isNeedless(partition, segments[index]!)) segments.splice(index, 1);
+    if (isUnneeded(partition, segments[index]!)) segments.splice(index, 1);
   }
   return segments.length < length;
 }
@@ -669,7 +669,7 @@ export function retentionOf({ settings }: Pick<TopicInfo, "settings">): Retentio
  * Whether nobody needs the sealed segment: it has no entries. Each change of a partition's leader leaves such a segment.
  * ⛔ A possible loss is always shown, and the next leader reads the producers and the queues there.
  */
-function isNeedless(partition: PartitionInfo, segment: SegmentInfo): boolean {
+function isUnneeded(partition: PartitionInfo, segment: SegmentInfo): boolean {
   return segment.count === 0 && !segment.mayHaveLost &&
     segment.number !== partition.producersSegment && segment.number !== partition.queuesSegment;
 }

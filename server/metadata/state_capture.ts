@@ -51,12 +51,12 @@ export class StateCapture {
     if ("topic" in command) return topics.get(command.topic)?.partitions ?? [];
     switch (command.kind) {
       case "storeSegments":
-      case "releaseSegments":
+      case "offloadSegments":
         return command.segments.map(({ partition }) => partitions.get(partition));
       case "registerNode":
         return this.#shared.values().filter((each) => openSegmentOf(each).replicas.length === 1);
       case "claimBackup":
-      case "reportBackupDamage":
+      case "reportBackupCorruption":
         return [];
       default:
         return this.#shared;

@@ -171,14 +171,14 @@ Deno.test("MetadataState.apply() removes a node only when it is drained and hold
 Deno.test("MetadataState.apply() keeps a node as given up until it is removed, also in snapshots", () => {
   const state = new MetadataState();
   applyAll(state, nodes);
-  assert.deepEqual(state.apply({ kind: "giveUpNode", id: 2 }, []), { ok: true });
-  assert.ok(state.draining.has(2) && state.givenUp.has(2));
+  assert.deepEqual(state.apply({ kind: "declareNodeLost", id: 2 }, []), { ok: true });
+  assert.ok(state.draining.has(2) && state.declaredLost.has(2));
   const restored = decodeSnapshot(encodeSnapshot(state));
-  assert.deepEqual([...restored.givenUp], [2]);
+  assert.deepEqual([...restored.declaredLost], [2]);
   applyAll(restored, [{ kind: "removeNode", id: 2 }]);
-  assert.equal(restored.givenUp.size, 0);
-  assert.equal(state.apply({ kind: "giveUpNode", id: 9 }, []).ok, false);
-  assert.ok(!state.givenUp.has(9));
+  assert.equal(restored.declaredLost.size, 0);
+  assert.equal(state.apply({ kind: "declareNodeLost", id: 9 }, []).ok, false);
+  assert.ok(!state.declaredLost.has(9));
 });
 
 Deno.test("MetadataState.apply() does not drain the last node", () => {
@@ -271,7 +271,7 @@ const command: fc.Arbitrary<Command> = fc.oneof(
   fc.record({
     kind: fc.constant("addPartitions" as const),
     topic: fc.string(),
-    bornSegment: id,
+    topicEpoch: id,
     from: id,
     partitions,
   }),
@@ -293,14 +293,14 @@ const command: fc.Arbitrary<Command> = fc.oneof(
     hasQueues: fc.boolean(),
     extraBytes: fc.constantFrom(0, 2 ** 40),
     listsFrom: fc.option(fc.integer({ min: 1, max: 4 })),
-    undecidedFrom: fc.option(fc.nat(50)),
+    firstUnstableOffset: fc.option(fc.nat(50)),
     abortedFrom: fc.option(fc.nat(50)),
   }),
   fc.record({
     kind: fc.constant("raiseFormat" as const),
     format: fc.integer({ min: 1, max: METADATA_FORMAT }),
   }),
-  fc.record({ kind: fc.constant("deleteTopic" as const), topic: fc.string(), bornSegment: id }),
+  fc.record({ kind: fc.constant("deleteTopic" as const), topic: fc.string(), topicEpoch: id }),
   fc.record({
     kind: fc.constant("trimPartition" as const),
     partition: fc.string(),
@@ -310,13 +310,13 @@ const command: fc.Arbitrary<Command> = fc.oneof(
   fc.record({
     kind: fc.constant("changeSettings" as const),
     topic: fc.string(),
-    bornSegment: id,
+    topicEpoch: id,
     settings,
     before: settings,
   }),
   fc.record({ kind: fc.constant("beginSeal" as const), partition: fc.string(), segment: id }),
   fc.record({
-    kind: fc.constantFrom("drainNode" as const, "giveUpNode" as const, "removeNode" as const),
+    kind: fc.constantFrom("drainNode" as const, "declareNodeLost" as const, "removeNode" as const),
     id,
   }),
   fc.record({
@@ -370,7 +370,7 @@ Deno.test("decodeSnapshot() returns an equal state, which handles further comman
     }
     const commands = (steps: typeof first): Command[] =>
       steps.map(({ partition, segment, count, leader, what }): Command => {
-        const place = { topic: partition, bornSegment: segment, firstSegment: segment };
+        const place = { topic: partition, topicEpoch: segment, firstSegment: segment };
         if (what === "trim") {
           return {
             kind: "trimPartition",
@@ -406,7 +406,7 @@ Deno.test("MetadataState.apply() deletes only the topic that was meant, and neve
   const state = new MetadataState();
   applyAll(state, [...nodes, create, seal(1, 7, { by: "epoch-2", next: 2 })]);
   const changes: Change[] = [];
-  const drop = { kind: "deleteTopic" as const, topic: "logs", bornSegment: 1 };
+  const drop = { kind: "deleteTopic" as const, topic: "logs", topicEpoch: 1 };
   assert.deepEqual(state.apply(drop, changes), { ok: true });
   assert.deepEqual(changes.map(({ kind }) => kind), ["partition", "gone"]);
   assert.ok(!state.partitions.has("logs"));
@@ -473,9 +473,9 @@ Deno.test("MetadataState.apply() changes the settings of the named topic only", 
     before: {},
     settings,
   };
-  assert.deepEqual(state.apply({ ...set, bornSegment: 2 }, []), { ok: true });
+  assert.deepEqual(state.apply({ ...set, topicEpoch: 2 }, []), { ok: true });
   assert.deepEqual(state.topics.get("logs")!.settings, {});
-  assert.deepEqual(state.apply({ ...set, bornSegment: 1 }, []), { ok: true });
+  assert.deepEqual(state.apply({ ...set, topicEpoch: 1 }, []), { ok: true });
   assert.deepEqual(state.topics.get("logs")!.settings, settings);
 });
 
@@ -488,7 +488,7 @@ Deno.test("MetadataState.apply() changes settings once, although a command comes
   const change = (ms: string, a: string): Command => ({
     kind: "changeSettings",
     topic: "logs",
-    bornSegment: 1,
+    topicEpoch: 1,
     before: settings(),
     settings: { ...settings(), "retention.ms": ms, a },
   });
@@ -504,7 +504,7 @@ Deno.test("MetadataState.apply() changes settings once, although a command comes
 function makeAndDelete(state: MetadataState, topic: string): void {
   const firstSegment = state.firstSegmentOf(topic);
   state.apply({ ...create, topic, firstSegment }, []);
-  state.apply({ kind: "deleteTopic", topic, bornSegment: firstSegment }, []);
+  state.apply({ kind: "deleteTopic", topic, topicEpoch: firstSegment }, []);
 }
 
 Deno.test("MetadataState.apply() forgets old deleted topics, and never reuses a segment number", () => {

@@ -28,7 +28,7 @@ export function isBackedUp({ settings }: Pick<TopicInfo, "settings">): boolean {
 }
 
 /** Whether only the bucket has the segment. */
-export function isReleased(
+export function isOffloaded(
   { replicas, stored }: Pick<SegmentInfo, "replicas" | "stored">,
 ): boolean {
   return replicas.length === 0 && stored !== null;
@@ -44,7 +44,7 @@ export function isHole({ replicas, stored }: Pick<SegmentInfo, "replicas" | "sto
  * ends at a moment. An alert for each of its partitions would last for days, and hide a real loss.
  */
 export function isLossy(segment: SegmentInfo): boolean {
-  return segment.mayHaveLost && (!segment.isCutByRestore || isHole(segment));
+  return segment.mayHaveLost && (!segment.isTruncatedByRestore || isHole(segment));
 }
 
 /** What the disks keep at least of a topic; `null`: all that the topic has, so released segments come back. */
@@ -62,14 +62,14 @@ export function localRetentionOf(topic: Pick<TopicInfo, "name" | "settings">): R
  * producers, the open transactions and the queues there. Once this is false for a segment, it stays false.
  */
 export function isPinned(partition: PartitionInfo, segment: SegmentInfo): boolean {
-  const { producersSegment, queuesSegment, undecidedFrom } = partition;
+  const { producersSegment, queuesSegment, firstUnstableOffset } = partition;
   return segment.number === producersSegment || segment.number === queuesSegment ||
-    segment.baseOffset + segment.count! > (undecidedFrom ?? Infinity);
+    segment.baseOffset + segment.count! > (firstUnstableOffset ?? Infinity);
 }
 
 /** The offset from which on the disks have all entries of the partition, unless these were trimmed. */
-export function releasedEndOf({ segments }: PartitionInfo): number {
-  const last = segments.findLast(isReleased);
+export function offloadedEndOf({ segments }: PartitionInfo): number {
+  const last = segments.findLast(isOffloaded);
   return last === undefined ? 0 : last.baseOffset + last.count!;
 }
 
@@ -82,7 +82,7 @@ export function storedEndOf({ segments }: PartitionInfo): number {
 /** Applies a command to all logs that it names. Returns why it is refused; `null`: it isn't. */
 export function applyStored(
   state: MetadataState,
-  command: CommandOf<"storeSegments" | "releaseSegments">,
+  command: CommandOf<"storeSegments" | "offloadSegments">,
   changes: Change[],
 ): string | null {
   // ⛔ The operator deletes the old folder when no segment needs it. A late command must not name it again.
@@ -101,7 +101,7 @@ export function applyStored(
 
 /** Returns whether the command has changed anything. */
 function applyToLog(
-  command: CommandOf<"storeSegments" | "releaseSegments">,
+  command: CommandOf<"storeSegments" | "offloadSegments">,
   log: {
     partition: PartitionInfo;
     segment: SegmentInfo;
@@ -121,7 +121,7 @@ function store(
   { folder, sha256 }: Record<"folder" | "sha256", string | null>,
 ): boolean {
   // Without replicas there is nothing to upload again. The object may come back, from an older version or an archive.
-  if (segment.stored === folder || (folder === null && isReleased(segment))) return false;
+  if (segment.stored === folder || (folder === null && isOffloaded(segment))) return false;
   // ⛔ No object counts without a digest, and a copy in another folder has the same one.
   const isOther = sha256 === null || (segment.stored !== null && sha256 !== segment.sha256);
   if (folder !== null && isOther) return false;
@@ -133,7 +133,7 @@ function store(
 function release(partition: PartitionInfo, segment: SegmentInfo, folder: string): boolean {
   // ⛔ Since the proposer looked, the sweep may have missed the object, or a user may have ended the local retention.
   if (segment.stored !== folder || localRetentionOf(partition.topic) === null) return false;
-  if (isReleased(segment) || isPinned(partition, segment)) return false;
+  if (isOffloaded(segment) || isPinned(partition, segment)) return false;
   segment.replicas = NO_REPLICAS;
   // ⛔ A repair that is under way must not register its copy, or drop one: it relies on replicas that go now.
   segment.replicaChanges++;

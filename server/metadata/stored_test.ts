@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { creation, registration, sealing, stateAfter } from "../../tests/helpers/metadata/mod.ts";
 import { type Command, type CommandOf, decodeCommand, encodeCommand } from "./command.ts";
 import { decodeSnapshot, encodeSnapshot } from "./snapshot.ts";
-import { isReleased } from "./stored.ts";
+import { isOffloaded } from "./stored.ts";
 
 const SETTINGS = { "cleanup.policy": "compact", "local.retention.bytes": "0" };
 
@@ -15,7 +15,7 @@ function store(folder: string | null = "a", generation = 0): Command {
 }
 
 function release(folder = "a", generation = 0): Command {
-  return { kind: "releaseSegments", folder, segments: logs(generation) };
+  return { kind: "offloadSegments", folder, segments: logs(generation) };
 }
 
 /** Four sealed segments of ten offsets. `seals`: what differs in each. */
@@ -31,12 +31,12 @@ function setUp(seals: Partial<CommandOf<"sealSegment">>[] = []) {
   const apply = (...commands: Command[]) => {
     for (const command of commands) state.apply(decodeCommand(encodeCommand(command)), []);
     assert.deepEqual(decodeSnapshot(encodeSnapshot(state)).partitions, state.partitions);
-    return segments.filter(isReleased).map(({ number }) => number);
+    return segments.filter(isOffloaded).map(({ number }) => number);
   };
   return { apply, stored: () => segments.map(({ stored }) => stored) };
 }
 
-Deno.test("releaseSegments empties only what is stored in that folder, also the last sealed segment", () => {
+Deno.test("offloadSegments empties only what is stored in that folder, also the last sealed segment", () => {
   const { apply, stored } = setUp();
   assert.deepEqual(apply(release()), []);
   assert.deepEqual(apply(store("a", 1), release()), []);
@@ -48,23 +48,23 @@ Deno.test("releaseSegments empties only what is stored in that folder, also the 
   assert.deepEqual(stored(), ["a", "a", "a", "a", null]);
 });
 
-Deno.test("releaseSegments keeps the producers, open transactions and the queues on the disks", () => {
+Deno.test("offloadSegments keeps the producers, open transactions and the queues on the disks", () => {
   const releasedWith = (seal: Partial<CommandOf<"sealSegment">>) =>
     setUp([{}, seal]).apply(store(), release());
   assert.deepEqual(releasedWith({ hasProducers: true }), [1, 3, 4]);
   assert.deepEqual(releasedWith({ hasQueues: true }), [1, 3, 4]);
-  assert.deepEqual(releasedWith({ hasProducers: true, undecidedFrom: 10 }), [1]);
-  assert.deepEqual(releasedWith({ hasProducers: true, undecidedFrom: 9 }), []);
+  assert.deepEqual(releasedWith({ hasProducers: true, firstUnstableOffset: 10 }), [1]);
+  assert.deepEqual(releasedWith({ hasProducers: true, firstUnstableOffset: 9 }), []);
 });
 
-Deno.test("releaseSegments does nothing after the local retention or the backup has ended", () => {
+Deno.test("offloadSegments does nothing after the local retention or the backup has ended", () => {
   for (const settings of [{}, { ...SETTINGS, "remote.storage.enable": "false" }]) {
-    const change = { topic: "t", bornSegment: 1, before: SETTINGS, settings };
+    const change = { topic: "t", topicEpoch: 1, before: SETTINGS, settings };
     assert.deepEqual(setUp().apply(store(), { kind: "changeSettings", ...change }, release()), []);
   }
 });
 
-Deno.test("releaseSegments ends a repair that began before it", () => {
+Deno.test("offloadSegments ends a repair that began before it", () => {
   const { apply } = setUp();
   const copy = { kind: "addReplica", partition: "t", segment: 1, node: 1 } as const;
   assert.deepEqual(apply(store(), release(), { ...copy, expectedChanges: 0 }), [1, 2, 3, 4]);
@@ -73,7 +73,7 @@ Deno.test("releaseSegments ends a repair that began before it", () => {
 
 Deno.test("a log of compaction is not stored, whatever the segments before it were", () => {
   const { apply, stored } = setUp();
-  const names = { partition: "t", bornSegment: 1, generation: 1 };
+  const names = { partition: "t", topicEpoch: 1, generation: 1 };
   apply(store(), release(), {
     kind: "beginRewrite",
     ...names,
@@ -99,7 +99,7 @@ Deno.test("storeSegments needs a digest, and neither a copy nor a release can ha
   assert.equal(stored()[0], null);
   apply(store("a"), { kind: "storeSegments", folder: "b", segments: other });
   assert.equal(stored()[0], "a");
-  assert.deepEqual(apply({ kind: "releaseSegments", folder: "a", segments: other }), []);
+  assert.deepEqual(apply({ kind: "offloadSegments", folder: "a", segments: other }), []);
   apply(store(null), { kind: "storeSegments", folder: "b", segments: other });
   assert.equal(stored()[0], "b");
 });

@@ -24,7 +24,7 @@ export class TopicIds {
   of(topic: TopicInfo): string {
     const known = this.#ids.get(topic);
     if (known !== undefined) return known;
-    const id = nameUuid(this.#clusterId, `${topic.bornSegment}/${topic.name}`);
+    const id = nameUuid(this.#clusterId, `${topic.topicEpoch}/${topic.name}`);
     this.#ids.set(topic, id);
     return id;
   }

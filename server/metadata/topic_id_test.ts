@@ -4,7 +4,7 @@ import { TopicIds } from "./topic_id.ts";
 
 Deno.test("TopicIds.of() returns the same id in all versions, and another one for a re-created topic", () => {
   const ids = new TopicIds("0f0e0d0c-0b0a-4908-8706-050403020100");
-  const idOf = (name: string, bornSegment: number) => ids.of({ name, bornSegment } as TopicInfo);
+  const idOf = (name: string, topicEpoch: number) => ids.of({ name, topicEpoch } as TopicInfo);
   strictEqual(idOf("logs", 7), "67231ad2-21e8-5ed8-8b13-af573cab347e");
   notEqual(idOf("logs", 8), idOf("logs", 7));
   notEqual(idOf("log", 7), idOf("logs", 7));

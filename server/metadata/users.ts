@@ -11,7 +11,7 @@ import {
   isUserName,
   NO_QUOTA,
   type Quota,
-  type Right,
+  type AclBinding,
   USER_NAME_RULE,
 } from "../common/mod.ts";
 import type { CommandOf, ScramCredential } from "./command.ts";
@@ -22,7 +22,7 @@ export { ANONYMOUS, OPERATIONS, RESOURCES } from "../common/mod.ts";
 /** The most users of a cluster. */
 export const USERS_MAX = 10_000;
 /** The most rights of all users together. */
-export const RIGHTS_MAX = 100_000;
+export const ACLS_MAX = 100_000;
 /** Characters in the name of a resource. As long as the longest topic's. */
 const RESOURCE_CHARS_MAX = 255;
 
@@ -37,26 +37,26 @@ export interface UserInfo {
 }
 
 /** The commands about users. */
-export type UserCommand = CommandOf<"putUser" | "removeUser" | "changeRights">;
+export type UserCommand = CommandOf<"putUser" | "removeUser" | "alterAcls">;
 
 /** All users and rights, a part of metadata. */
 export class UserTable {
   readonly byName: Map<string, UserInfo> = new Map();
   /** By the user's name. Names without rights are missing. */
-  readonly rights: Map<string, readonly Right[]> = new Map();
+  readonly rights: Map<string, readonly AclBinding[]> = new Map();
   /** The last {@link UserInfo.version}. */
   lastVersion = 0;
   /** Known to the nodes only. All of them invent the same salt for a user that doesn't exist. */
   secret: Uint8Array = new Uint8Array(0);
 
   /** Number of rights of all users. */
-  get rightCount(): number {
+  get aclCount(): number {
     return this.rights.values().reduce((sum, { length }) => sum + length, 0);
   }
 
   apply(command: UserCommand, changes: Change[]): string | null {
     const problem = this.#apply(command);
-    const user = command.kind === "changeRights" ? command.user : command.name;
+    const user = command.kind === "alterAcls" ? command.user : command.name;
     if (problem === null) changes.push({ kind: "user", user });
     return problem;
   }
@@ -99,7 +99,7 @@ export class UserTable {
     return null;
   }
 
-  #change({ add, remove, user }: CommandOf<"changeRights">): string | null {
+  #change({ add, remove, user }: CommandOf<"alterAcls">): string | null {
     if (user !== ANONYMOUS && !isUserName(user)) return USER_NAME_RULE;
     if (!add.every(isPossible)) {
       return `a right is for a name of at most ${RESOURCE_CHARS_MAX} characters`;
@@ -108,9 +108,9 @@ export class UserTable {
     const rights = new Map(before.map((right) => [keyOf(right), right]));
     for (const right of remove) rights.delete(keyOf(right));
     for (const right of add) rights.set(keyOf(right), right);
-    const count = this.rightCount + rights.size - before.length;
-    if (count > RIGHTS_MAX && rights.size > before.length) {
-      return `the limit is ${RIGHTS_MAX} rights: use prefixes, such as logs*`;
+    const count = this.aclCount + rights.size - before.length;
+    if (count > ACLS_MAX && rights.size > before.length) {
+      return `the limit is ${ACLS_MAX} rights: use prefixes, such as logs*`;
     }
     if (rights.size > 0) this.rights.set(user, [...rights.values()]);
     else this.rights.delete(user);
@@ -118,11 +118,11 @@ export class UserTable {
   }
 }
 
-function isPossible({ isPrefix, name, resource }: Right): boolean {
+function isPossible({ isPrefix, name, resource }: AclBinding): boolean {
   if (resource === "cluster") return name === "" && !isPrefix;
   return name.length <= RESOURCE_CHARS_MAX && (name !== "" || isPrefix);
 }
 
-function keyOf({ operation, resource, ...pattern }: Right): string {
+function keyOf({ operation, resource, ...pattern }: AclBinding): string {
   return `${operation} ${resource} ${pattern.isPrefix} ${pattern.name}`;
 }

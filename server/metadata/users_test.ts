@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { isUserName, NO_QUOTA, type Right } from "../common/mod.ts";
+import { isUserName, NO_QUOTA, type AclBinding } from "../common/mod.ts";
 import {
   type Command,
   type CommandOf,
@@ -19,8 +19,8 @@ const CREDENTIAL: ScramCredential = {
   storedKey: Uint8Array.of(2, 3),
   serverKey: new Uint8Array(64).fill(4),
 };
-const READ: Right = { operation: "read", resource: "topic", name: "logs", isPrefix: true };
-const ALTER: Right = { operation: "alter", resource: "cluster", name: "", isPrefix: false };
+const READ: AclBinding = { operation: "read", resource: "topic", name: "logs", isPrefix: true };
+const ALTER: AclBinding = { operation: "alter", resource: "cluster", name: "", isPrefix: false };
 
 function putting(name: string, fields: Partial<CommandOf<"putUser">> = {}): CommandOf<"putUser"> {
   const nothing = { credentials: null, quota: null, expectedVersion: null };
@@ -42,8 +42,8 @@ function withUsers(): MetadataState {
     state,
     putting("alice", { credentials: [CREDENTIAL], quota }),
     putting("bob", { secret: Uint8Array.of(8) }),
-    { kind: "changeRights", user: "alice", add: [READ, ALTER, READ], remove: [] },
-    { kind: "changeRights", user: ANONYMOUS, add: [READ], remove: [ALTER] },
+    { kind: "alterAcls", user: "alice", add: [READ, ALTER, READ], remove: [] },
+    { kind: "alterAcls", user: ANONYMOUS, add: [READ], remove: [ALTER] },
   );
   assert.deepEqual(refused, []);
   return state;
@@ -84,7 +84,7 @@ Deno.test("MetadataState refuses to remove the last user, a changed one, and imp
     { kind: "removeUser", name: "bob" },
     { kind: "removeUser", name: "alice" },
     {
-      kind: "changeRights",
+      kind: "alterAcls",
       user: "alice",
       add: [{ ...READ, name: "", isPrefix: false }],
       remove: [],
@@ -106,7 +106,7 @@ Deno.test("MetadataState refuses to remove the last user, a changed one, and imp
 Deno.test("MetadataState reports a change for each user and name that a command is about", () => {
   const changes: Change[] = [];
   const state = withUsers();
-  state.apply({ kind: "changeRights", user: "x", add: [READ], remove: [] }, changes);
+  state.apply({ kind: "alterAcls", user: "x", add: [READ], remove: [] }, changes);
   state.apply({ kind: "removeUser", name: "bob" }, changes);
   state.apply({ kind: "removeUser", name: "bob" }, changes);
   assert.deepEqual(changes, [{ kind: "user", user: "x" }, { kind: "user", user: "bob" }]);

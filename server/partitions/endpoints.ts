@@ -8,21 +8,21 @@ import type { Endpoints } from "../rpc/mod.ts";
 import { serveAppends } from "./append/mod.ts";
 import { serveAborts } from "./read/abort_lists.ts";
 import { serveConsume } from "./read/consume.ts";
-import { servePartitionEnds } from "./read/partition_ends.ts";
+import { serveEndOffsets } from "./read/end_offsets.ts";
 import { serveSegmentReads } from "./read/segment_reads.ts";
 import type { Routes } from "./routing/routes.ts";
 import { serveMarkers } from "./transaction_router.ts";
 import { serveLeaderReads, type WatermarkWatcher } from "./wait/watermark_watcher.ts";
 
 /** Returns the endpoints of all these services. */
-export function servePartitions(routes: Routes, endWatcher: WatermarkWatcher): Endpoints[] {
+export function servePartitions(routes: Routes, watermarkWatcher: WatermarkWatcher): Endpoints[] {
   return [
     serveAppends(routes),
     serveConsume(routes),
     serveSegmentReads(routes),
-    serveLeaderReads(routes, endWatcher),
+    serveLeaderReads(routes, watermarkWatcher),
     serveAborts(routes),
-    servePartitionEnds(routes),
+    serveEndOffsets(routes),
     serveMarkers(routes),
   ];
 }

@@ -11,9 +11,9 @@ import type {
   TransactionEnd,
   TransactionPartitions,
 } from "../common/mod.ts";
-import type { BatchAnswer, SegmentTarget } from "../replication/mod.ts";
+import type { BatchResult, SegmentTarget } from "../replication/mod.ts";
 import { binary, defineService, type Endpoints, jsonWithBigints, rpc, serve } from "../rpc/mod.ts";
-import { batchAnswer } from "./routing/messages.ts";
+import { batchResult } from "./routing/messages.ts";
 import { ifLeading, isNotLeading, type Routes } from "./routing/routes.ts";
 
 /** Ends in one call. */
@@ -25,17 +25,17 @@ type EndRequest = TransactionEnd & Omit<SegmentTarget, "generation">;
 /** In a response, `null` says that the node doesn't lead the segment. */
 export const MARKER_RPC = defineService("partitions", {
   /** The answer for an end is 0 if it is done. */
-  endTransactions: rpc<readonly EndRequest[], (BatchAnswer | null)[]>({
+  endTransactions: rpc<readonly EndRequest[], (BatchResult | null)[]>({
     request: binary(list(struct<EndRequest>({
       partition: string,
-      bornSegment: u32,
+      topicEpoch: u32,
       segment: u32,
       producerId: bigU64,
       producerEpoch: u32,
       transaction: bigU64,
       isCommit: bool,
     }))),
-    response: binary(list(orNull(batchAnswer))),
+    response: binary(list(orNull(batchResult))),
   }),
   describeProducers: rpc<SegmentTarget, ProducerDescription[] | null>({
     response: jsonWithBigints(),
@@ -54,7 +54,7 @@ export function serveMarkers(routes: Routes): Endpoints {
 /** Ends that travel to a node together. */
 interface EndCall {
   readonly ends: EndRequest[];
-  readonly answers: Promise<(BatchAnswer | null)[]>;
+  readonly answers: Promise<(BatchResult | null)[]>;
 }
 
 /** One per node. */
@@ -74,7 +74,7 @@ export class TransactionRouter implements TransactionPartitions {
       await routes.callLeader(end.partition, async ({ leader, number: segment }) => {
         if (routes.isDeleted(end)) return true;
         // This node's metadata still has an earlier topic of that name.
-        if (segment < end.bornSegment) return null;
+        if (segment < end.topicEpoch) return null;
         const request = { ...end, segment };
         const answer =
           await (leader === routes.nodeId ? endHere(routes, request) : this.#send(leader, request));
@@ -86,7 +86,7 @@ export class TransactionRouter implements TransactionPartitions {
     }
   }
 
-  async #send(node: number, end: EndRequest): Promise<BatchAnswer | null> {
+  async #send(node: number, end: EndRequest): Promise<BatchResult | null> {
     const known = this.#calls.get(node);
     const call = known !== undefined && known.ends.length < ENDS_MAX
       ? known
@@ -117,12 +117,12 @@ export class TransactionRouter implements TransactionPartitions {
 
   oldestOpenHere(): OpenTransaction[] {
     const open: OpenTransaction[] = [];
-    for (const [partition, led] of this.#routes.segments.allLed) {
-      if (led.transactions.undecidedFrom === null) continue;
+    for (const [partition, led] of this.#routes.segments.allLeaderSegments) {
+      if (led.transactions.firstUnstableOffset === null) continue;
       const oldest = led.batches.describeOldest();
       const known = this.#routes.partitionNow(partition);
       if (oldest === null || known === undefined) continue;
-      const place = { partition, bornSegment: known.bornSegment, endOffset: led.committedEnd };
+      const place = { partition, topicEpoch: known.topicEpoch, endOffset: led.highWatermark };
       open.push({ ...oldest, ...place, openFrom: oldest.openFrom! });
     }
     return open;
@@ -130,7 +130,7 @@ export class TransactionRouter implements TransactionPartitions {
 }
 
 /** Never rejects. */
-async function endHere({ segments }: Routes, end: EndRequest): Promise<BatchAnswer | null> {
+async function endHere({ segments }: Routes, end: EndRequest): Promise<BatchResult | null> {
   const led = segments.led(end.partition);
   if (led?.number !== end.segment) return null;
   try {

@@ -2,9 +2,9 @@
  * Quotas and shares. Uses `common/`, `rpc/` and the client's types.
  *
  * - `user_quotas.ts`: what one user may send to a node, and receive from it. Connections apply it
- *   (`sessions/client_connection.ts`), so no protocol session has to know it.
+ *   (`protocols/client_connection.ts`), so no protocol session has to know it.
  * - `storage_quotas.ts`: what a user's requests may make the cluster store. Writers charge it, and the user's broker
- *   applies it (`users/call_costs.ts`).
+ *   applies it (`auth/call_costs.ts`).
  * - `shares.ts` divides a cluster-wide limit, such as that of partitions, among users.
  *
  * @module

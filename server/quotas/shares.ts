@@ -41,11 +41,11 @@ export class Shares {
   }
 
   /** How much more the owner may have; less than 0: it has too much. `quota`: its share, if an operator has set one. */
-  roomFor(owner: string, quota: number | null = null): number {
+  capacityFor(owner: string, quota: number | null = null): number {
     const free = this.max - this.#total;
     const used = this.usedBy(owner);
     if (quota !== null) return Math.min(free, quota - used);
-    return roomIn({ max: this.max, total: this.#total, used });
+    return capacityIn({ max: this.max, total: this.#total, used });
   }
 }
 
@@ -64,6 +64,6 @@ export function fairCap(amounts: readonly number[], max: number): number {
 }
 
 /** How much more an owner may have of `max`, if it has `used`, and all owners together have `total`. */
-export function roomIn({ max, total, used }: { max: number; total: number; used: number }): number {
+export function capacityIn({ max, total, used }: { max: number; total: number; used: number }): number {
   return Math.floor((PER_FREE * (max - total) - used) / (PER_FREE + 1));
 }

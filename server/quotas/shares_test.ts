@@ -1,26 +1,26 @@
 import assert from "node:assert/strict";
 import { fairCap, Shares } from "./shares.ts";
 
-Deno.test("Shares.roomFor() leaves something for others, however many take all that they can", () => {
+Deno.test("Shares.capacityFor() leaves something for others, however many take all that they can", () => {
   const shares = new Shares(900);
   const taken = ["a", "b", "c", "d", "e"].map((owner) => {
-    const room = shares.roomFor(owner);
+    const room = shares.capacityFor(owner);
     shares.add(owner, room);
-    assert.ok(shares.roomFor(owner) <= 0, owner);
+    assert.ok(shares.capacityFor(owner) <= 0, owner);
     return room;
   });
   assert.deepEqual(taken, [600, 200, 66, 22, 8]);
 });
 
-Deno.test("Shares.roomFor() takes an operator's quota in place of the share, but never more than is free", () => {
+Deno.test("Shares.capacityFor() takes an operator's quota in place of the share, but never more than is free", () => {
   const shares = new Shares(1000);
   shares.add("a", 700);
-  assert.ok(shares.roomFor("a") < 0);
-  assert.equal(shares.roomFor("a", 800), 100);
-  assert.equal(shares.roomFor("a", 5000), 300);
-  assert.equal(shares.roomFor("b", 10), 10);
+  assert.ok(shares.capacityFor("a") < 0);
+  assert.equal(shares.capacityFor("a", 800), 100);
+  assert.equal(shares.capacityFor("a", 5000), 300);
+  assert.equal(shares.capacityFor("b", 10), 10);
   shares.add("a", -700);
-  assert.deepEqual([shares.total, shares.usedBy("a"), shares.roomFor("a")], [0, 0, 666]);
+  assert.deepEqual([shares.total, shares.usedBy("a"), shares.capacityFor("a")], [0, 0, 666]);
 });
 
 Deno.test("fairCap() takes only from those who have the most", () => {

@@ -55,7 +55,7 @@ export interface CallCost {
   /** Maximum time in the queue, in milliseconds. Then the call fails. */
   readonly waitMsMax: number;
   /** The call is made after `waitMsMax`, instead of failing. */
-  readonly isNeverRefused?: boolean;
+  readonly isNeverRejected?: boolean;
   /** Estimate of its later charge in bytes, if that may be above {@link RESERVED_BYTES}. */
   readonly expectedBytes?: number;
   /** What is charged when it is admitted, for writes that nobody else charges. */
@@ -152,7 +152,7 @@ export class StorageQuotas {
     if (turn === undefined) return begin();
     this.throttledCalls++;
     return turn.then((isAdmitted) => {
-      if (isAdmitted || cost.isNeverRefused) return begin();
+      if (isAdmitted || cost.isNeverRejected) return begin();
       throw new ThrottledError(
         `requests of ${user} have made the cluster store more than its quota of ` +
           `${this.#parts.rateOf(user)} bytes per second: retry in ` +

@@ -53,10 +53,10 @@ import {
 import type {
   CopiedSlice,
   CopySlice,
-  FenceAnswer,
-  PlacedBatch,
+  FenceResponse,
+  LocatedBatch,
   Replicas,
-  ReplicateAnswer,
+  ReplicateResponse,
   ReplicateListener,
   StreamedBatch,
   StreamTarget,
@@ -92,7 +92,7 @@ const segmentTarget: Field<SegmentTarget> = struct({ partition: string, segment:
 const EXTENTS = ["refused", "failed"] as const;
 
 /** How much a replica has (1: 0), or why it took nothing (1: 1 or 2); end (8), durable (8). */
-const extent: Field<ReplicateAnswer> = {
+const extent: Field<ReplicateResponse> = {
   write(writer, answer) {
     if (typeof answer === "string") writer.u8(1 + EXTENTS.indexOf(answer)).u64(0).u64(0);
     else writer.u8(0).u64(answer.end).u64(answer.durable);
@@ -106,7 +106,7 @@ const extent: Field<ReplicateAnswer> = {
 };
 
 /** What a fenced replica has. */
-const fenceAnswer: Field<FenceAnswer> = struct({
+const fenceResponse: Field<FenceResponse> = struct({
   length: u64,
   entries: u64,
   bytes: u64,
@@ -120,7 +120,7 @@ const fenceAnswer: Field<FenceAnswer> = struct({
 });
 
 /** Records at their position. They are read as a view. */
-const placedBatch: Field<PlacedBatch> = {
+const placedBatch: Field<LocatedBatch> = {
   write: (writer, { batch, position }) => void writer.u64(position).bytes(batch.bytes),
   read(reader) {
     const position = reader.u64();
@@ -134,14 +134,14 @@ function recordsIn(bytes: Uint8Array): RecordBatch {
   return { bytes, count: counts.count, entryCount: counts.entryCount };
 }
 
-const extents: Codec<ReplicateAnswer[]> = {
+const extents: Codec<ReplicateResponse[]> = {
   encode(answers) {
     const writer = new ByteWriter(EXTENT_BYTES * answers.length);
     for (const answer of answers) extent.write(writer, answer);
     return writer.view;
   },
   decode(body) {
-    const reader = new ByteReader(body), answers: ReplicateAnswer[] = listOf();
+    const reader = new ByteReader(body), answers: ReplicateResponse[] = listOf();
     while (reader.remainingBytes > 0) answers.push(extent.read(reader));
     return answers;
   },
@@ -158,15 +158,15 @@ export const REPLICA_RPC = defineService("replicas", {
   probe: rpc({ request: binary(segmentTarget), response: binary(extent) }),
   fence: rpc({
     request: binary(segmentTarget),
-    response: binary(fenceAnswer),
+    response: binary(fenceResponse),
     timeoutMs: FENCE_TIMEOUT_MS,
   }),
   /** The node copies the records that it lacks, up to `end`, from the node `from`. */
   completeReplica: rpc<ForLog<{ from: number; end: number }>, void>(SLOW),
   /** The node copies the next slice of a sealed segment. */
   copySlice: rpc<ForLog<CopySlice>, CopiedSlice>(SLOW),
-  /** The records between two positions, control records included. `piece`: see `follower/piece_streams.ts`. */
-  copyRecords: rpc<ForLog<{ position: number; end: number; piece: number | null }>, PlacedBatch>({
+  /** The records between two positions, control records included. `piece`: see `follower/chunk_streams.ts`. */
+  copyRecords: rpc<ForLog<{ position: number; end: number; piece: number | null }>, LocatedBatch>({
     response: binary(placedBatch),
   }),
   digest: rpc<SegmentTarget, Digest>(SLOW),
@@ -215,7 +215,7 @@ function logOf({ generation = 0, partition, segment }: SegmentTarget): SegmentTa
  * A segment may be fenced while its answer waits for the others. That is safe, as if the network had delayed the
  * answer: what it acknowledges was durable before the fence, so the fence's answer has it too.
  */
-function takeAll(replicas: Replicas, from: number, reader: NameReader): Promise<ReplicateAnswer[]> {
+function takeAll(replicas: Replicas, from: number, reader: NameReader): Promise<ReplicateResponse[]> {
   const call = new TakenCall(replicas);
   const messages: TakenMessage[] = listOf();
   while (reader.remainingBytes > 0) messages.push(new TakenMessage(call, reader));
@@ -228,13 +228,13 @@ function takeAll(replicas: Replicas, from: number, reader: NameReader): Promise<
 
 /** The answers to the messages of one call. */
 class TakenCall {
-  readonly answers: (ReplicateAnswer | null)[] = listOf();
+  readonly answers: (ReplicateResponse | null)[] = listOf();
   #answered = 0;
-  readonly #reply = Promise.withResolvers<ReplicateAnswer[]>();
+  readonly #reply = Promise.withResolvers<ReplicateResponse[]>();
 
   constructor(readonly replicas: Replicas) {}
 
-  note(index: number, answer: ReplicateAnswer): void {
+  note(index: number, answer: ReplicateResponse): void {
     if (this.answers[index] !== null) return;
     this.answers[index] = answer;
     this.#answered++;
@@ -242,9 +242,9 @@ class TakenCall {
   }
 
   /** Resolves when all have their answer. */
-  reply(): Promise<ReplicateAnswer[]> {
+  reply(): Promise<ReplicateResponse[]> {
     if (this.#answered === this.answers.length) {
-      this.#reply.resolve(this.answers.splice(0) as ReplicateAnswer[]);
+      this.#reply.resolve(this.answers.splice(0) as ReplicateResponse[]);
     }
     return this.#reply.promise;
   }
@@ -275,7 +275,7 @@ class TakenMessage implements StreamTarget, StreamedBatch, ReplicateListener {
     this.#place = call.answers.push(null) - 1;
   }
 
-  onAnswer(answer: ReplicateAnswer): void {
+  onResponse(answer: ReplicateResponse): void {
     this.#call.note(this.#place, answer);
   }
 }
@@ -298,7 +298,7 @@ export class ReplicaCalls implements ReplicaLink {
     return this.#peers.isConnected(node) ? null : this.#peers.connected(node);
   }
 
-  probe(node: number, target: SegmentTarget): Promise<ReplicateAnswer> {
+  probe(node: number, target: SegmentTarget): Promise<ReplicateResponse> {
     return REPLICA_RPC.probe.call(this.#peers, node, target);
   }
 
@@ -316,7 +316,7 @@ export class ReplicaCalls implements ReplicaLink {
     return REPLICA_RPC.queues.call(this.#peers, node, { target: logOf(target), ...wanted });
   }
 
-  fence(node: number, target: SegmentTarget): Promise<FenceAnswer> {
+  fence(node: number, target: SegmentTarget): Promise<FenceResponse> {
     return REPLICA_RPC.fence.call(this.#peers, node, target);
   }
 
@@ -345,7 +345,7 @@ export class ReplicaCalls implements ReplicaLink {
   async copy(
     node: number,
     place: SegmentTarget & { position: number; end: number; piece?: number },
-  ): Promise<PlacedBatch> {
+  ): Promise<LocatedBatch> {
     const { end, piece = null, position, ...target } = place;
     if (node !== BUCKET) {
       // A piece of a stream waits for those before it.
@@ -396,10 +396,10 @@ export class ReplicaCalls implements ReplicaLink {
     const { body } = outgoing;
     const bytes = body.view;
     REPLICA_RPC.replicate.call(this.#peers, node, bytes)
-      .catch((): ReplicateAnswer[] => [])
+      .catch((): ReplicateResponse[] => [])
       .then((answers) => {
         for (let index = 0; index < listeners.length; index++) {
-          listeners[index]!.onAnswer(answers[index] ?? "failed");
+          listeners[index]!.onResponse(answers[index] ?? "failed");
         }
       });
     if (bytes.length > KEPT_BYTES_MAX) outgoing.body = new ByteWriter();

@@ -5,7 +5,7 @@ import { loopbackPeers } from "../../tests/helpers/rpc/mod.ts";
 import type { Peers } from "../rpc/mod.ts";
 import type { Clock } from "../../world/mod.ts";
 import type {
-  ReplicateAnswer,
+  ReplicateResponse,
   ReplicateListener,
   StreamedBatch,
   StreamTarget,
@@ -25,9 +25,9 @@ function setUp() {
   ) => {
     calls.at(-1)!.push(`${target.topic} ${position} ${batch.count}`);
     const end = position + batch.count;
-    if (target.topic === "full") return listener.onAnswer("failed");
-    const answer: ReplicateAnswer = target.topic === "refusing" ? "refused" : { end, durable: end };
-    queueMicrotask(() => listener.onAnswer(answer));
+    if (target.topic === "full") return listener.onResponse("failed");
+    const answer: ReplicateResponse = target.topic === "refusing" ? "refused" : { end, durable: end };
+    queueMicrotask(() => listener.onResponse(answer));
   };
   const clock = {} as Clock;
   const endpoints = serveReplicas(fake<Segments>({ replicas: { append } }), clock);
@@ -36,10 +36,10 @@ function setUp() {
     return endpoints;
   }) as Peers;
   const others = new ReplicaCalls({ clock, peers });
-  const answers: Record<string, ReplicateAnswer> = {};
+  const answers: Record<string, ReplicateResponse> = {};
   const send = (partition: string, position: number, ...entries: string[]) =>
     others.send(2, { topic: partition, index: 0, segment: 1 }, placed(position, ...entries), {
-      onAnswer: (answer) => answers[`${partition} ${position}`] = answer,
+      onResponse: (answer) => answers[`${partition} ${position}`] = answer,
     });
   return { answers, calls, send };
 }

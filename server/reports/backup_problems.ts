@@ -74,7 +74,7 @@ export function backupProblems(statuses: readonly BucketStatus[]): ClusterProble
 /** Raft's leader tells the others, so it knows most. */
 function newestOf(statuses: readonly BucketStatus[]): BucketReport | null {
   return statuses.find(({ id, raftLeader }) => id === raftLeader)?.bucket ??
-    statuses.flatMap(({ bucket }) => bucket ?? []).sort((a, b) => a.behindMs - b.behindMs)[0] ??
+    statuses.flatMap(({ bucket }) => bucket ?? []).sort((a, b) => a.backupLagMs - b.backupLagMs)[0] ??
     null;
 }
 
@@ -106,13 +106,13 @@ function progressProblems(report: BucketReport | null): ClusterProblem[] {
       advice: "On the real cluster, run: walrus cli new-backup-folder. " +
         `Start copies of its machines without --bucket. ${SEE}`,
     });
-  } else if (report.behindMs > report.behindMsMax) {
+  } else if (report.backupLagMs > report.behindMsMax) {
     problems.push({
       severity: "warning",
       text: `the backup is ${progressText(report)}${error === null ? "" : `: ${error}`}`,
       advice: `What is newer is only on the disks. ${SEE}`,
     });
-  } else if (report.momentMs === null) {
+  } else if (report.restorePointMs === null) {
     problems.push({
       severity: "warning",
       text: `the backup has no known restore point yet${error === null ? "" : `: ${error}`}`,
@@ -155,9 +155,9 @@ function some(names: readonly string[]): string {
   return names.slice(0, NAMED_MAX).join(", ") + (names.length > NAMED_MAX ? " and more" : "");
 }
 
-function progressText({ behindMs, pendingBytes: bytes }: BucketReport): string {
+function progressText({ backupLagMs, pendingBytes: bytes }: BucketReport): string {
   const pending = bytes >= 1e6 ? `, with ${Math.round(bytes / 1e6)} MB to upload` : "";
-  return `${spanText(behindMs)} behind${pending}`;
+  return `${spanText(backupLagMs)} behind${pending}`;
 }
 
 /** Formats a duration: `42 s`, `5 min`, `3 h`. */

@@ -12,7 +12,7 @@ const WELL: BucketReport = {
   problem: null,
   warnings: [],
   unseenNodes: [],
-  behindMs: 42_000,
+  backupLagMs: 42_000,
   behindMsMax: 300_000,
   pendingBytes: 0,
   error: null,
@@ -20,7 +20,7 @@ const WELL: BucketReport = {
   silent: [],
   missing: [],
   sweepError: null,
-  momentMs: 1,
+  restorePointMs: 1,
   folder: "c",
   damage: null,
   unverifiedMs: 200_000,
@@ -45,26 +45,26 @@ const found = (...buckets: Parameters<typeof nodes>) =>
 
 Deno.test("backupLine() says how far the backup is, by Raft's leader", () => {
   strictEqual(backupLine(nodes(null, null)), null);
-  strictEqual(backupLine(nodes({}, { behindMs: 9e6 })), "s3://b: 42 s behind");
+  strictEqual(backupLine(nodes({}, { backupLagMs: 9e6 })), "s3://b: 42 s behind");
 });
 
 Deno.test("backupProblems() complains above the threshold of the lag", () => {
-  deepStrictEqual([found(null, null), found({ behindMs: 300_000 }, {})], [[], []]);
-  deepStrictEqual(found({ behindMs: 301_000, pendingBytes: 7e6, error: "node 2: 503" }), [
+  deepStrictEqual([found(null, null), found({ backupLagMs: 300_000 }, {})], [[], []]);
+  deepStrictEqual(found({ backupLagMs: 301_000, pendingBytes: 7e6, error: "node 2: 503" }), [
     "warning the backup is 5 min behind, with 7 MB to upload: node 2: 503",
   ]);
-  deepStrictEqual(found({ behindMs: 3_000_000, behindMsMax: 3_000_000 }), []);
+  deepStrictEqual(found({ backupLagMs: 3_000_000, behindMsMax: 3_000_000 }), []);
 });
 
 Deno.test("backupProblems() names the cause, and not its effects", () => {
-  const late = { behindMs: 9e6, unseenNodes: [2] };
+  const late = { backupLagMs: 9e6, unseenNodes: [2] };
   deepStrictEqual(found(late, null, { url: "s3://c" }), [
     "note the nodes have different buckets, so the backup is not whole: s3://b (1), none (2), s3://c (3)",
   ]);
   deepStrictEqual(found({ unseenNodes: [2] }, { problem: { text: "403", advice: "" } }), [
     "warning node 2 can't use the bucket: 403",
   ]);
-  deepStrictEqual(found({ behindMs: 9e6, isCopy: true, error: "it is ahead" }), [
+  deepStrictEqual(found({ backupLagMs: 9e6, isCopy: true, error: "it is ahead" }), [
     "error the backup has stopped: it is ahead",
   ]);
 });
@@ -111,7 +111,7 @@ Deno.test("backupProblems() reminds a restored cluster that it has no backup", (
 });
 
 Deno.test("backupProblems() fails until the first restore point exists", () => {
-  deepStrictEqual(found({ momentMs: null, behindMs: 1000 }), [
+  deepStrictEqual(found({ restorePointMs: null, backupLagMs: 1000 }), [
     "warning the backup has no known restore point yet",
   ]);
 });

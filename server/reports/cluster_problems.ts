@@ -5,7 +5,7 @@
  */
 
 import type { NodeReport, PartitionRow } from "../common/mod.ts";
-import { chooseVoters, Topology } from "../placement/mod.ts";
+import { chooseVoters, Topology } from "../cluster/placement/mod.ts";
 import { backupProblems } from "./backup_problems.ts";
 import { jobProblems } from "./job_problems.ts";
 import { limitProblems } from "./limit_problems.ts";
@@ -62,7 +62,7 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
     ...limitProblems([asked, ...others]),
     ...[asked, ...others].flatMap(rebalanceProblems),
     ...[asked, ...others].flatMap(compactionProblems),
-    ...[asked, ...others].flatMap(oldDataProblems),
+    ...[asked, ...others].flatMap(tieredStorageProblems),
     ...[asked, ...others].flatMap(queueProblems),
   ];
 }
@@ -76,29 +76,29 @@ function diskProblems(statuses: Iterable<NodeStatus>): ClusterProblem[] {
   }));
 }
 
-/** Returns the problems of the nodes, as node `askedId` sees them. */
-export function nodeProblems(nodes: readonly NodeReport[], askedId: number): ClusterProblem[] {
+/** Returns the problems of the nodes, as node `queriedId` sees them. */
+export function nodeProblems(nodes: readonly NodeReport[], queriedId: number): ClusterProblem[] {
   const problems: ClusterProblem[] = [];
   if (!nodes.some((node) => node.role === "leader")) {
     problems.push({
       severity: "error",
-      text: `node ${askedId} knows no leader of the metadata: ` +
+      text: `node ${queriedId} knows no leader of the metadata: ` +
         `it is cut off, or no majority of the nodes is running`,
       advice: "Start the nodes that are down, and check the network between them",
     });
   }
-  const voters = wantedVoters(nodes);
-  for (const { holds, id, isDraining, isGivenUp, isLive, leads, role } of nodes) {
+  const voters = targetVoters(nodes);
+  for (const { holds, id, isDraining, isDeclaredLost, isLive, leads, role } of nodes) {
     if (!isLive) {
       problems.push({
         severity: "error",
-        text: `node ${askedId} can't reach node ${id}`,
-        advice: `Start it. If it runs, the log of node ${askedId} has the reason. ` +
+        text: `node ${queriedId} can't reach node ${id}`,
+        advice: `Start it. If it runs, the log of node ${queriedId} has the reason. ` +
           `If it never returns, remove it: walrus cli remove-node ${id}`,
       });
     }
     if (isDraining) {
-      const how = isGivenUp ? "being removed, and was given up" : "being removed";
+      const how = isDeclaredLost ? "being removed, and was given up" : "being removed";
       problems.push({
         severity: "warning",
         text: `node ${id} is ${how}: it still leads ${leads} and holds ${holds} segments`,
@@ -117,7 +117,7 @@ export function nodeProblems(nodes: readonly NodeReport[], askedId: number): Clu
 }
 
 /** The nodes that vote once the live learners have caught up. Other learners stay learners. */
-function wantedVoters(nodes: readonly NodeReport[]): number[] {
+function targetVoters(nodes: readonly NodeReport[]): number[] {
   const topology = new Topology(
     nodes.map(({ id, machine, zone }) => ({
       id,
@@ -257,7 +257,7 @@ export function compactionProblems({ compaction }: NodeStatus): ClusterProblem[]
 }
 
 /** Returns what a node can't do for old data. */
-export function oldDataProblems({ id, oldData: report }: NodeStatus): ClusterProblem[] {
+export function tieredStorageProblems({ id, tieredStorage: report }: NodeStatus): ClusterProblem[] {
   if (!report.hasBucket && report.offloadedSegments > 0) {
     return [{
       severity: "error",

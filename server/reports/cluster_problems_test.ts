@@ -13,7 +13,7 @@ function node(
 ): NodeReport {
   const addresses = { raftAddress: "h:1", address: "h:2" };
   const well = { role: "voter", isLive: true, isDraining: false, leads: 0, holds: 2 } as const;
-  return { id, ...addresses, ...well, zone: null, machine: null, isGivenUp: false, ...more };
+  return { id, ...addresses, ...well, zone: null, machine: null, isDeclaredLost: false, ...more };
 }
 
 Deno.test("nodeProblems() finds nodes that are down, being removed, or still joining", () => {
@@ -29,7 +29,7 @@ Deno.test("nodeProblems() finds nodes that are down, being removed, or still joi
   match(problems[1]!, /node 1 can't reach node 2.*the log of node 1 .*walrus cli remove-node 2$/);
   match(problems[2]!, /node 3 is being removed.*holds 2/);
   match(problems[3]!, /node 4 is still catching up/);
-  const lost = node(3, { isDraining: true, isGivenUp: true });
+  const lost = node(3, { isDraining: true, isDeclaredLost: true });
   const [first] = nodeProblems([node(1, { role: "leader" }), lost], 1);
   match(first!.text, /node 3 is being removed, and was given up/);
   const eight = Array.from(

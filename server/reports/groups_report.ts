@@ -16,15 +16,15 @@
  * @module
  */
 
-import type { GroupPosition, GroupReport } from "../common/mod.ts";
-import type { CursorPosition } from "../cursors/mod.ts";
-import type { MembersReport } from "../groups/mod.ts";
-import { firstOffsetOf, type PartitionInfo, partitionName } from "../metadata/mod.ts";
+import type { GroupOffset, GroupReport } from "../common/mod.ts";
+import type { StoredOffset } from "../features/groups/offsets/mod.ts";
+import type { MembersReport } from "../features/groups/mod.ts";
+import { logStartOffsetOf, type PartitionInfo, partitionName } from "../metadata/mod.ts";
 
 /** What the report is made from. */
 export interface GroupsView {
   /** All positions to be reported. */
-  readonly positions: readonly CursorPosition[];
+  readonly positions: readonly StoredOffset[];
   readonly members: readonly MembersReport[];
   readonly partitionNow: (name: string) => PartitionInfo | undefined;
   /** The next offset to come, for partitions whose leaders have answered. */
@@ -37,11 +37,11 @@ export interface GroupsView {
 const ROWS_PER_CHECK = 1000;
 
 /** Lists positions, of which there may be a million: some hundred groups that all read ten thousand partitions. */
-export async function collectPositions(
-  all: Iterable<CursorPosition>,
+export async function collectGroupOffsets(
+  all: Iterable<StoredOffset>,
   { pause }: Pick<GroupsView, "pause">,
-): Promise<CursorPosition[]> {
-  const positions: CursorPosition[] = [];
+): Promise<StoredOffset[]> {
+  const positions: StoredOffset[] = [];
   for (const position of all) {
     if (positions.push(position) % ROWS_PER_CHECK === 0) await pause();
   }
@@ -62,17 +62,17 @@ export function reportedPartitions(
 /** Makes the reports, sorted by name. */
 export async function groupsReport(view: GroupsView): Promise<GroupReport[]> {
   const { members, partitionNow, pause, positions } = view;
-  const rows = new Map<string, Map<string, GroupPosition>>();
+  const rows = new Map<string, Map<string, GroupOffset>>();
   let made = 0;
   const put = (group: string, name: string, position: Position) => {
     const known = partitionNow(name);
     if (known === undefined) return;
-    const own = rows.get(group) ?? new Map<string, GroupPosition>();
+    const own = rows.get(group) ?? new Map<string, GroupOffset>();
     rows.set(group, own.set(name, rowOf(known, view.ends.get(name)?.next ?? null, position)));
   };
   for (const { cursor, note, offset, partition } of positions) {
     if (++made % ROWS_PER_CHECK === 0) await pause();
-    if (partitionNow(partition.name)?.bornSegment !== partition.bornSegment) continue;
+    if (partitionNow(partition.name)?.topicEpoch !== partition.topicEpoch) continue;
     const committed_ms = note?.committedMs ?? null;
     put(cursor, partition.name, { committed: offset, committed_ms, member: null });
   }
@@ -102,18 +102,18 @@ export async function groupsReport(view: GroupsView): Promise<GroupReport[]> {
   return reports;
 }
 
-type Position = Pick<GroupPosition, "committed" | "committed_ms" | "member">;
+type Position = Pick<GroupOffset, "committed" | "committed_ms" | "member">;
 
-function rowOf(partition: PartitionInfo, end: number | null, position: Position): GroupPosition {
+function rowOf(partition: PartitionInfo, end: number | null, position: Position): GroupOffset {
   const { committed } = position;
   // Trimmed messages are gone: the group goes on with the first one that is left.
-  const next = committed === null ? null : Math.max(committed, firstOffsetOf(partition));
+  const next = committed === null ? null : Math.max(committed, logStartOffsetOf(partition));
   const lag = next === null || end === null ? null : Math.max(0, end - next);
   return { topic: partition.topic.name, partition: partition.index, ...position, end, lag };
 }
 
 /** Returns the lag of a group with these positions; `null` if that of one of them is unknown. */
-export function totalLagOf(rows: readonly GroupPosition[]): number | null {
+export function totalLagOf(rows: readonly GroupOffset[]): number | null {
   let sum = 0;
   for (const { committed, lag } of rows) {
     if (committed === null) continue;
@@ -129,6 +129,6 @@ function* namesOf(partitions: MembersReport["members"][number]["partitions"]): I
   }
 }
 
-function byPartition(a: GroupPosition, b: GroupPosition): number {
+function byPartition(a: GroupOffset, b: GroupOffset): number {
   return a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1;
 }

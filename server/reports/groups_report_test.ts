@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import type { CursorPosition } from "../cursors/mod.ts";
-import type { MembersReport } from "../groups/mod.ts";
+import type { StoredOffset } from "../features/groups/offsets/mod.ts";
+import type { MembersReport } from "../features/groups/mod.ts";
 import { creation, sealing, stateAfter } from "../../tests/helpers/metadata/mod.ts";
-import { collectPositions, groupsReport, reportedPartitions } from "./groups_report.ts";
+import { collectGroupOffsets, groupsReport, reportedPartitions } from "./groups_report.ts";
 
 /** Topic `t` with two partitions. The first 5 messages of the second one were trimmed. */
 function view({ ends = {} as Record<string, number> } = {}) {
@@ -19,9 +19,9 @@ function view({ ends = {} as Record<string, number> } = {}) {
   };
 }
 
-function position(cursor: string, name: string, offset: number): CursorPosition {
-  const { bornSegment } = view().partitionNow(name) ?? { bornSegment: 1 };
-  return { cursor, partition: { name, bornSegment }, offset, note: null, storedAt: 0 };
+function position(cursor: string, name: string, offset: number): StoredOffset {
+  const { topicEpoch } = view().partitionNow(name) ?? { topicEpoch: 1 };
+  return { cursor, partition: { name, topicEpoch }, offset, note: null, storedAt: 0 };
 }
 
 const MEMBER = { id: "m", client: "app", host: "::1" };
@@ -66,7 +66,7 @@ Deno.test("groupsReport() lets others have their turn, however many positions th
   let pauses = 0;
   const pause = () => Promise.resolve(void pauses++);
   const all = Array.from({ length: 2000 }, (_, i) => position(`g${i}`, "t", 1));
-  const positions = await collectPositions(all, { pause });
+  const positions = await collectGroupOffsets(all, { pause });
   assert.deepEqual([positions.length, pauses], [2000, 2]);
   const groups = await groupsReport({ ...view({ ends: { t: 4 } }), positions, members: [], pause });
   // It counts each position's lag, and then puts those of each group in order.

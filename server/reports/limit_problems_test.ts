@@ -3,11 +3,11 @@ import { creation, registration } from "../../tests/helpers/metadata/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import { NO_QUOTA } from "../common/mod.ts";
 import { MetadataState } from "../metadata/mod.ts";
-import { memberLimit } from "../groups/group.ts";
-import { TopicCatalog } from "../groups/topic_catalog.ts";
+import { memberLimit } from "../features/groups/group.ts";
+import { TopicCatalog } from "../features/groups/topic_catalog.ts";
 import { type Limit, MetricRegistry, type Metrics } from "../metrics/mod.ts";
-import { QueueMeter } from "../queues/mod.ts";
-import { emptyReport } from "../queues/queue_reports.ts";
+import { QueueMeter } from "../features/queues/mod.ts";
+import { emptyReport } from "../features/queues/queue_reports.ts";
 import { limitProblems } from "./limit_problems.ts";
 import { metadataMetrics } from "./metadata_metrics.ts";
 

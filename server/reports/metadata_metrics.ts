@@ -5,7 +5,7 @@
  */
 
 import { MAX_SNAPSHOT_BYTES } from "../../raft/mod.ts";
-import { affordablePartitions } from "../common/mod.ts";
+import { partitionsMaxForMemory } from "../common/mod.ts";
 import { defineMetrics, gauge, highestUse, type Limit, type Metrics } from "../metrics/mod.ts";
 import {
   CLUSTER_PARTITIONS_MAX,
@@ -15,7 +15,7 @@ import {
   openSegmentOf,
   type PartitionInfo,
   QUEUE_PARTITIONS_MAX,
-  RIGHTS_MAX,
+  ACLS_MAX,
   TOPIC_QUEUES_MAX,
   totalSegmentsOf,
   USERS_MAX,
@@ -26,7 +26,7 @@ import {
 export function metadataMetrics(state: () => MetadataState, memoryBytes: number): Metrics {
   const sum = (of: (partition: PartitionInfo) => number) =>
     state().partitions.values().reduce((total, partition) => total + of(partition), 0);
-  const affordable = affordablePartitions(memoryBytes);
+  const affordable = partitionsMaxForMemory(memoryBytes);
   const limits: Limit[] = [{
     limit: "partitions",
     what: "partitions",
@@ -71,7 +71,7 @@ export function metadataMetrics(state: () => MetadataState, memoryBytes: number)
     what: "queues of one topic",
     advice: "At the limit that topic gets no new queue. walrus cli queues lists them",
     max: TOPIC_QUEUES_MAX,
-    use: () => ({ used: state().queues.mostOfOneTopic }),
+    use: () => ({ used: state().queues.queuesPerTopicMax }),
   }, {
     limit: "users",
     what: "users",
@@ -82,8 +82,8 @@ export function metadataMetrics(state: () => MetadataState, memoryBytes: number)
     limit: "acls",
     what: "ACLs",
     advice: "At the limit none can be added. Use prefixes, such as logs*",
-    max: RIGHTS_MAX,
-    use: () => ({ used: state().users.rightCount }),
+    max: ACLS_MAX,
+    use: () => ({ used: state().users.aclCount }),
   }];
   return [
     defineMetrics({

@@ -5,7 +5,7 @@
  */
 
 import type { MetadataState, PartitionInfo } from "../metadata/mod.ts";
-import type { Misplacement, Topology } from "../placement/mod.ts";
+import type { Misplacement, Topology } from "../cluster/placement/mod.ts";
 import { defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
 
 /** Number of partitions that are named for each kind. */

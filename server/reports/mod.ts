@@ -12,7 +12,7 @@ export * from "./job_problems.ts";
 export * from "./limit_problems.ts";
 export * from "./node_status.ts";
 export * from "./nodes_report.ts";
-export * from "./old_data_report.ts";
+export * from "./tiered_storage_report.ts";
 export * from "./overview_report.ts";
 export * from "./problem.ts";
 export * from "./raft_report.ts";

@@ -10,15 +10,15 @@
 import type { RaftNode } from "../../raft/mod.ts";
 import type { LogStore } from "../../storage/mod.ts";
 import type { Clock } from "../../world/mod.ts";
-import type { BackupStatus, BucketHealth } from "../bucket/mod.ts";
+import type { BackupStatus, BucketHealth } from "../features/backup/mod.ts";
 import {
   type BackgroundJobReport,
   type BackgroundJobs,
   DURABILITY,
   type NodeConfig,
 } from "../common/mod.ts";
-import type { CompactionReport } from "../compaction/mod.ts";
-import type { Identity } from "../membership/identity.ts";
+import type { CompactionReport } from "../features/compaction/mod.ts";
+import type { Identity } from "../cluster/membership/identity.ts";
 import type { MetadataState } from "../metadata/mod.ts";
 import {
   defineMetrics,
@@ -28,11 +28,11 @@ import {
   type MetricRegistry,
   type Metrics,
 } from "../metrics/mod.ts";
-import type { QueueRow } from "../queues/mod.ts";
-import type { RebalanceReport } from "../repair/mod.ts";
+import type { QueueRow } from "../features/queues/mod.ts";
+import type { RebalanceReport } from "../cluster/repair/mod.ts";
 import type { AppendMeter, AppendReport, Segments } from "../replication/mod.ts";
 import { defineService, type Endpoints, type Peers, rpc, serve } from "../rpc/mod.ts";
-import { type OldDataReport, oldDataReport } from "./old_data_report.ts";
+import { type TieredStorageReport, tieredStorageReport } from "./tiered_storage_report.ts";
 import type { WaitingPartition } from "./transactions_report.ts";
 
 /** A node's connection to the bucket, and the cluster's backup as the node has heard of it last. */
@@ -59,7 +59,7 @@ export interface NodeStatus {
   readonly awaitsBucket: boolean;
   /** `null`: the node has no bucket. */
   readonly bucket: BucketReport | null;
-  readonly oldData: OldDataReport;
+  readonly tieredStorage: TieredStorageReport;
   readonly jobs: readonly BackgroundJobReport[];
   readonly rebalance: RebalanceReport;
   readonly compaction: CompactionReport;
@@ -109,7 +109,7 @@ export async function nodeStatus(
     replicationLag: Math.max(0, ...Object.values(parts.segments.replicationLag)),
     awaitsBucket: identity.awaitsBucket === true,
     bucket,
-    oldData: oldDataReport(state, { backup: bucket, clusterId: identity.clusterId }),
+    tieredStorage: tieredStorageReport(state, { backup: bucket, clusterId: identity.clusterId }),
     jobs: parts.jobs.report,
     rebalance: parts.rebalance(),
     compaction: parts.compaction(),

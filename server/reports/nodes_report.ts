@@ -25,7 +25,7 @@ export function nodesReport(
     role: roleOf(node.id, raft),
     isLive: isLive(node.id),
     isDraining: state.draining.has(node.id),
-    isGivenUp: state.givenUp.has(node.id),
+    isDeclaredLost: state.declaredLost.has(node.id),
     leads: leads.get(node.id) ?? 0,
     holds: holds.get(node.id) ?? 0,
   }));

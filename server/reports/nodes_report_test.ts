@@ -7,10 +7,10 @@ import { registration, stateAfter } from "../../tests/helpers/metadata/mod.ts";
 Deno.test("nodesReport() shows which nodes are being removed, and which were given up", () => {
   const state = stateAfter([1, 2, 3].map((id) => registration(id)));
   state.apply({ kind: "drainNode", id: 2 }, []);
-  state.apply({ kind: "giveUpNode", id: 3 }, []);
+  state.apply({ kind: "declareNodeLost", id: 3 }, []);
   const raft = fake<RaftStatus>({ leader: 1, config: { voters: [1, 2, 3], learners: [] } });
   const nodes = nodesReport(state, raft, { isLive: (id) => id !== 3, listener: 0 });
-  const flags = nodes.map((node) => [node.isDraining, node.isGivenUp, node.isLive]);
+  const flags = nodes.map((node) => [node.isDraining, node.isDeclaredLost, node.isLive]);
   assert.deepEqual(flags, [[false, false, true], [true, false, true], [true, true, false]]);
 });
 

@@ -26,7 +26,7 @@ const RECENT_PARTITIONS = 12;
 /** Segments of each of them. */
 const RECENT_SEGMENTS = 24;
 /** Partitions with problems that are told, and topics that are not backed up. */
-const TROUBLED_MAX = 20;
+const UNHEALTHY_MAX = 20;
 
 /** See above. */
 export interface ClusterOverview {
@@ -37,7 +37,7 @@ export interface ClusterOverview {
   readonly recent: readonly { partition: PartitionInfo; segments: readonly SegmentInfo[] }[];
   /** Some of the partitions with problems, the urgent ones first. */
   readonly troubled: readonly PartitionHealth[];
-  readonly troubledCount: number;
+  readonly unhealthyCount: number;
   /** Those that may only have lost messages are not: nobody can change that. */
   readonly urgentCount: number;
   /** The segments whose replicas share a zone or a machine needlessly. */
@@ -80,15 +80,15 @@ export async function overviewReport(
     const health = healthOf(partition, view);
     const { lossy_segments, recovering, under_replicated_segments } = health;
     if (recovering || under_replicated_segments > 0) {
-      if (urgentCount++ < TROUBLED_MAX) urgent.push(health);
+      if (urgentCount++ < UNHEALTHY_MAX) urgent.push(health);
     } else if (lossy_segments > 0) {
       // Holes come first: reads fail there.
       if (health.holes) lossy.unshift(health);
-      else if (lossyCount < TROUBLED_MAX) lossy.push(health);
+      else if (lossyCount < UNHEALTHY_MAX) lossy.push(health);
       lossyCount++;
     }
     misplaced.add(partition);
-    isRestored ||= partition.segments.some(({ isCutByRestore }) => isCutByRestore);
+    isRestored ||= partition.segments.some(({ isTruncatedByRestore }) => isTruncatedByRestore);
     // Clients know nothing of the cluster's own topics, except that something is wrong with them.
     if (isInternal(partition.topic.name)) continue;
     topics.add(partition.topic.name);
@@ -102,9 +102,9 @@ export async function overviewReport(
     ...{ topics: topics.size, partitions, segments, urgentCount, isRestored },
     misplaced: misplaced.counts,
     expectedNodes: state.expectedNodes,
-    notBackedUp: { count: notBackedUp.size, names: [...notBackedUp].slice(0, TROUBLED_MAX) },
-    troubled: [...urgent, ...lossy].slice(0, TROUBLED_MAX),
-    troubledCount: urgentCount + lossyCount,
+    notBackedUp: { count: notBackedUp.size, names: [...notBackedUp].slice(0, UNHEALTHY_MAX) },
+    troubled: [...urgent, ...lossy].slice(0, UNHEALTHY_MAX),
+    unhealthyCount: urgentCount + lossyCount,
     recent: newestOf(recent).map((partition) => (
       {
         partition,

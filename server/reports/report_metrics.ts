@@ -10,7 +10,7 @@ import { metadataMetrics } from "./metadata_metrics.ts";
 import { placementMetrics, type PlacementView } from "./misplaced_segments.ts";
 import { nodeMetrics, type StatusParts } from "./node_status.ts";
 import { peerMetrics } from "./nodes_report.ts";
-import { tieredStorageMetrics } from "./old_data_report.ts";
+import { tieredStorageMetrics } from "./tiered_storage_report.ts";
 import { partitionMetrics } from "./topics_report.ts";
 import { transactionMetrics, type WaitingPartition } from "./transactions_report.ts";
 

@@ -29,7 +29,7 @@
 
 import type { SegmentState, TopicState } from "../../client/report_types.ts";
 import {
-  firstOffsetOf,
+  logStartOffsetOf,
   isFolded,
   isLossy,
   openSegmentOf,
@@ -92,7 +92,7 @@ export function stateReport(partition: PartitionInfo, view: StateView): TopicSta
     segment_leaders: leaders,
     segment_replicas: replicas,
     replication_factor: replicationFactor,
-    first_offset: firstOffsetOf(partition),
+    first_offset: logStartOffsetOf(partition),
     retention: retentionIn(settings),
     segment_count: totalSegmentsOf(partition),
     under_replicated_segments: underReplicated,

@@ -6,7 +6,7 @@
 
 import type { PartitionRow } from "../common/mod.ts";
 import {
-  firstOffsetOf,
+  logStartOffsetOf,
   isInternal,
   isLossy,
   openSegmentOf,
@@ -40,7 +40,7 @@ export function partitionRows(topics: Iterable<TopicInfo>, view: TopicsView): Pa
         partition: partition.index,
         segments: totalSegmentsOf(partition),
         leader_node: open.leader,
-        first_offset: firstOffsetOf(partition),
+        first_offset: logStartOffsetOf(partition),
         sealed_bytes: partition.segments.reduce((sum, segment) => sum + (segment.bytes ?? 0), 0),
         next_offset: led?.next ?? null,
         cursor_offset: led?.cursor ?? null,

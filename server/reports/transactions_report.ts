@@ -6,7 +6,7 @@
  */
 
 import type { OpenTransaction, TransactionsReport } from "../common/mod.ts";
-import type { TransactionCalls } from "../transactions/mod.ts";
+import type { TransactionCalls } from "../features/transactions/mod.ts";
 import { parsePartitionName } from "../metadata/mod.ts";
 import { defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
 import type { ClusterProblem } from "./problem.ts";
@@ -30,7 +30,7 @@ export interface WaitingPartition {
   transaction: string;
   openMs: number;
   /** Offset of the transaction's first message. Readers of committed messages wait there. */
-  stableEnd: number;
+  lastStableOffset: number;
   /** Messages from there on. */
   heldMessages: number;
 }
@@ -42,7 +42,7 @@ export function waitingPartitions(oldest: readonly OpenTransaction[]): WaitingPa
     producerId: `${open.producerId}`,
     transaction: `${open.transaction}`,
     openMs: Math.round(open.openMs),
-    stableEnd: open.openFrom,
+    lastStableOffset: open.openFrom,
     heldMessages: Math.max(0, open.endOffset - open.openFrom),
   }));
 }
@@ -100,11 +100,11 @@ export async function transactionsReport(view: TransactionsView): Promise<Transa
     const key = isHanging ? `hanging ${each.producerId}` : each.producerId;
     const row = rows.get(key) ?? (isHanging ? hangingRow(each) : null);
     if (row === null) continue; // it has ended meanwhile
-    const { heldMessages: messages, partition, stableEnd } = each;
+    const { heldMessages: messages, partition, lastStableOffset } = each;
     rows.set(key, {
       ...row,
       partitions: [...new Set([...row.partitions, partition])],
-      waiting: [...row.waiting, { partition, stableEnd, messages, groups }],
+      waiting: [...row.waiting, { partition, lastStableOffset, messages, groups }],
     });
   }
   return [...rows.values()].sort((a, b) => b.openMs - a.openMs);
@@ -134,11 +134,11 @@ async function isHanging({ calls }: TransactionsView, waiting: WaitingPartition)
 /** Those behind the stable end read uncommitted messages, and don't wait. */
 async function groupsBefore(
   { positionsIn }: TransactionsView,
-  { partition, stableEnd }: WaitingPartition,
+  { partition, lastStableOffset }: WaitingPartition,
 ): Promise<string[] | null> {
   const positions = await positionsIn(partition).catch(() => null);
   return positions &&
-    [...positions].flatMap(([group, at]) => at <= stableEnd ? [group] : []).sort();
+    [...positions].flatMap(([group, at]) => at <= lastStableOffset ? [group] : []).sort();
 }
 
 /** The oldest transactions as problems of the cluster. One that is within its timeout is only a note. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { OpenTransaction } from "../common/mod.ts";
-import type { TransactionReport } from "../transactions/mod.ts";
+import type { TransactionReport } from "../features/transactions/mod.ts";
 import { problemLine } from "./problem.ts";
 import {
   transactionProblems,
@@ -9,7 +9,7 @@ import {
 } from "./transactions_report.ts";
 
 const OPEN: OpenTransaction = {
-  ...{ partition: "orders/1", bornSegment: 1, producerId: 7n, producerEpoch: 0, transaction: 5n },
+  ...{ partition: "orders/1", topicEpoch: 1, producerId: 7n, producerEpoch: 0, transaction: 5n },
   ...{ lastSequence: 0, silentMs: 0, openFrom: 10, openMs: 30_000, endOffset: 14 },
 };
 const KNOWN: TransactionReport = {

@@ -151,13 +151,13 @@ export class AuthenticatedConnection implements Connection {
   /**
    * Writes at most {@link WRITE_BYTES_MAX}.
    *
-   * @param roomBytes So many bytes before `bytes`, in the same memory, may be overwritten. With {@link HEAD_BYTES_MAX} there,
+   * @param headroomBytes So many bytes before `bytes`, in the same memory, may be overwritten. With {@link HEAD_BYTES_MAX} there,
    * it takes one write.
    */
-  write(bytes: Uint8Array, roomBytes = 0): Promise<void> {
+  write(bytes: Uint8Array, headroomBytes = 0): Promise<void> {
     const { buffer, byteOffset, length } = bytes;
     const headBytes = headBytesOf(length);
-    const isApart = roomBytes < headBytes;
+    const isApart = headroomBytes < headBytes;
     const head = isApart
       ? new Uint8Array(headBytes)
       : new Uint8Array(buffer, byteOffset - headBytes, headBytes);

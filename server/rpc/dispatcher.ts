@@ -7,11 +7,11 @@
 import { assert } from "../../world/mod.ts";
 import {
   isBug,
-  refusalOf,
-  RefusedError,
+  rejectionOf,
+  RejectedError,
   type RequestBugs,
   RpcCode,
-  RpcRefusal,
+  RpcRejection,
 } from "../common/mod.ts";
 import { NO_CLUSTER } from "./handshake.ts";
 import type { Caller, RpcHandler } from "./rpc_server.ts";
@@ -42,9 +42,9 @@ export class RpcDispatcher {
   /** A bug fails only its call, and is logged here: the caller gets no stack trace. */
   readonly handle: RpcHandler = (caller, id, body) => {
     const endpoint = this.#endpoints.get(id);
-    if (endpoint === undefined) throw this.#refusalOfMissing(id);
+    if (endpoint === undefined) throw this.#rejectionOfMissing(id);
     const { method } = endpoint;
-    if (!caller.isProved || caller.purpose !== "stream") mustAllowVisitor(caller, method);
+    if (!caller.isProved || caller.purpose !== "stream") mustAllowNonMember(caller, method);
     try {
       const result = endpoint.dispatch(body, caller);
       return result instanceof Promise
@@ -55,11 +55,11 @@ export class RpcDispatcher {
     }
   };
 
-  #refusalOfMissing(id: number): RpcRefusal {
+  #rejectionOfMissing(id: number): RpcRejection {
     const node = `node ${this.#nodeId}`;
     return this.#isComplete
-      ? new RpcRefusal(RpcCode.unknownMethod, `${node} has no method ${id}: upgrade ${node}`)
-      : new RpcRefusal(RpcCode.overloaded, `${node} is starting`);
+      ? new RpcRejection(RpcCode.unknownMethod, `${node} has no method ${id}: upgrade ${node}`)
+      : new RpcRejection(RpcCode.overloaded, `${node} is starting`);
   }
 
   #refuse(
@@ -74,25 +74,25 @@ export class RpcDispatcher {
     if (isBug(error) && !isPlain) {
       this.#bugs.report(error, { peer: caller.nodeId, method: method.name });
     }
-    throw refusalOf(error);
+    throw rejectionOf(error);
   }
 }
 
 /**
- * ⛔ A visitor may only ask to join, and where the nodes are. It may have proved nothing (`refusalOfStranger()` in
+ * ⛔ A visitor may only ask to join, and where the nodes are. It may have proved nothing (`rejectionOfUnknownNode()` in
  * membership/admission.ts says when), or have a token. With a Raft message in a member's name it could overwrite the log, and
  * with a false rollback counter it could lock that member out forever.
  *
  * ⛔ A member has no reason to join, and its visit may come from a stranger, who gets the cluster's secret by joining: a visit
  * doesn't say which node it is for, so whoever is at the address can pass the handshake on (D47).
  */
-function mustAllowVisitor(
+function mustAllowNonMember(
   { clusterId, nodeId }: Caller,
-  { allowedVisitors }: Endpoint["method"],
+  { allowedNonMembers }: Endpoint["method"],
 ): void {
-  if (allowedVisitors === "all" || (allowedVisitors && clusterId === NO_CLUSTER)) return;
-  const why = allowedVisitors
+  if (allowedNonMembers === "all" || (allowedNonMembers && clusterId === NO_CLUSTER)) return;
+  const why = allowedNonMembers
     ? `node ${nodeId} belongs to a cluster already`
     : `node ${nodeId} is only visiting: it may ask to join, and where the nodes are`;
-  throw refusalOf(new RefusedError(why));
+  throw rejectionOf(new RejectedError(why));
 }

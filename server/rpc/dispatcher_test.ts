@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { makeSimWorld, startNode } from "../../tests/helpers/rpc/mod.ts";
 import { AssertionError, MalformedError, u32 } from "../../world/mod.ts";
 import { errorCodeOf, UnknownTopicError } from "../common/mod.ts";
-import { DISCOVERY_RPC, JOIN_RPC } from "../membership/mod.ts";
+import { DISCOVERY_RPC, JOIN_RPC } from "../cluster/membership/mod.ts";
 import { METADATA_RPC } from "../metadata/mod.ts";
 import {
   binary,
@@ -14,7 +14,7 @@ import {
   rpc,
   RpcCode,
   RpcDispatcher,
-  RpcRefusal,
+  RpcRejection,
   serve,
 } from "./mod.ts";
 
@@ -81,7 +81,7 @@ Deno.test("RpcDispatcher asks for a retry while the node starts, and later for a
   await assert.rejects(call(), { code: RpcCode.overloaded });
   nodes.dispatcher.add([], { isComplete: true });
   await assert.rejects(call(), {
-    name: "RefusedError",
+    name: "RejectedError",
     message: /^RPC test\.newer failed: node 2 has no method \d+: upgrade node 2$/,
   });
 });
@@ -103,7 +103,7 @@ Deno.test("RpcDispatcher lets only streams of members call more than join and kn
         dispatcher.handle(from, id, new Uint8Array(0));
         return true;
       } catch (error) {
-        assert.ok(error instanceof RpcRefusal);
+        assert.ok(error instanceof RpcRejection);
         return false;
       }
     }).map(([name]) => name);
@@ -122,7 +122,7 @@ Deno.test("No other method allows visitors", () => {
     [...Deno.readDirSync(folder)].flatMap(({ isDirectory, name }) => {
       if (isDirectory) return declarationsIn(new URL(`${name}/`, folder));
       if (name.endsWith("_test.ts")) return [];
-      const found = Deno.readTextFileSync(new URL(name, folder)).match(/allowedVisitors: "/g);
+      const found = Deno.readTextFileSync(new URL(name, folder)).match(/allowedNonMembers: "/g);
       return found?.map(() => name) ?? [];
     });
   const found = declarationsIn(new URL("../", import.meta.url));

@@ -91,7 +91,7 @@ export function encodeFrame(header: FrameHeader, body: Uint8Array): Uint8Array {
 }
 
 /** A body that arrives in memory of its own. */
-interface BodyApart {
+interface SeparateBody {
   readonly body: Uint8Array;
   arrivedBytes: number;
 }
@@ -107,7 +107,7 @@ export class FrameReader {
   /** The current frame's body. */
   body: Uint8Array = new Uint8Array(0);
   /** Whether the current body is in memory of {@link bodyMemory}: then it stays valid. */
-  isBodyApart = false;
+  isBodySeparate = false;
   /** Set this to get long bodies in memory of your own. */
   bodyMemory: BodyMemory | null = null;
   #bytes: Uint8Array;
@@ -119,7 +119,7 @@ export class FrameReader {
   /** Length of the incomplete frame at `#start`, if its length field has arrived, else 0. */
   #wantBytes = 0;
   /** The current frame's body while it arrives in memory of its own. */
-  #apart: BodyApart | null = null;
+  #apart: SeparateBody | null = null;
   readonly maxBodyBytes: number;
   readonly #retainBytes: number;
 
@@ -164,7 +164,7 @@ export class FrameReader {
    * @throws {MalformedError} if these bytes can't be a frame. Then nothing after them can be trusted.
    */
   next(): boolean {
-    if (this.#apart !== null) return this.#nextApart(this.#apart);
+    if (this.#apart !== null) return this.#nextSeparateBody(this.#apart);
     this.#wantBytes = 0;
     const at = this.#start;
     if (this.#end - at < 4) return false;
@@ -180,12 +180,12 @@ export class FrameReader {
     }
     const frameBytes = 4 + length;
     if (this.#end - at < frameBytes) {
-      if (!this.#beginApart(frameBytes - FRAME_HEADER_BYTES)) this.#wantBytes = frameBytes;
+      if (!this.#beginSeparateBody(frameBytes - FRAME_HEADER_BYTES)) this.#wantBytes = frameBytes;
       return false;
     }
     this.#readHeader(at);
     this.body = this.#bytes.subarray(at + FRAME_HEADER_BYTES, at + frameBytes);
-    this.isBodyApart = false;
+    this.isBodySeparate = false;
     this.#start = at + frameBytes;
     return true;
   }
@@ -199,7 +199,7 @@ export class FrameReader {
   }
 
   /** Lets the incomplete frame at `#start` arrive in memory of its own, if it is long and there is some. */
-  #beginApart(bodyBytes: number): boolean {
+  #beginSeparateBody(bodyBytes: number): boolean {
     const bodyStart = this.#start + FRAME_HEADER_BYTES;
     if (bodyBytes < LONG_BODY_BYTES || this.#end < bodyStart || !this.bodyMemory) return false;
     this.#readHeader(this.#start);
@@ -213,10 +213,10 @@ export class FrameReader {
   }
 
   /** The header's fields were set when the body began: nothing else arrives in between. */
-  #nextApart({ body, arrivedBytes }: BodyApart): boolean {
+  #nextSeparateBody({ body, arrivedBytes }: SeparateBody): boolean {
     if (arrivedBytes < body.length) return false;
     this.body = body;
-    this.isBodyApart = true;
+    this.isBodySeparate = true;
     this.#apart = null;
     return true;
   }

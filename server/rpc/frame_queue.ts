@@ -22,9 +22,9 @@ export function outgoingBytesMax(maxBodyBytes: number): number {
   return Math.max(MAX_OUTGOING_BYTES, 2 * (maxBodyBytes + FRAME_HEADER_BYTES));
 }
 
-/** Where frames are written to: a `Connection`, or an `AuthenticatedConnection`, which describes `roomBytes`. */
+/** Where frames are written to: a `Connection`, or an `AuthenticatedConnection`, which describes `headroomBytes`. */
 export interface FrameConnection {
-  write(bytes: Uint8Array, roomBytes?: number): Promise<void>;
+  write(bytes: Uint8Array, headroomBytes?: number): Promise<void>;
 }
 
 /** A long body. It is not copied, but sent from where it is. */
@@ -39,7 +39,7 @@ export interface LongBody {
    * So many bytes before `rest`, in the same memory, may be overwritten. If the frame's header and `head` fit there, the
    * frame takes one write, and the other side wakes up once for it.
    */
-  readonly roomBefore?: number | undefined;
+  readonly headroomBefore?: number | undefined;
 }
 
 interface LongFrame {
@@ -99,7 +99,7 @@ export class FrameQueue {
   }
 
   /** Whether it takes a frame with a body of so many bytes. */
-  hasRoomFor(bodyBytes: number, maxBytes = this.#maxBytes): boolean {
+  hasCapacityFor(bodyBytes: number, maxBytes = this.#maxBytes): boolean {
     return !this.#isClosed && this.queuedBytes + FRAME_HEADER_BYTES + bodyBytes <= maxBytes;
   }
 
@@ -108,7 +108,7 @@ export class FrameQueue {
     const mayOvertake = isOneWay(header.kind);
     // ⛔ Otherwise the requests of many clients would leave no room for heartbeats.
     const maxBytes = this.#maxBytes + (mayOvertake ? ONE_WAY_BYTES : 0);
-    if (!this.hasRoomFor(body.length, maxBytes)) return false;
+    if (!this.hasCapacityFor(body.length, maxBytes)) return false;
     const isUrgent = this.#full.length > 0 && mayOvertake;
     this.#copy(isUrgent ? this.#urgent : this.#filling, { header, body });
     if (this.#filling.at >= WRITE_BYTES_MAX) this.#full.push(this.#takeFilling());
@@ -122,7 +122,7 @@ export class FrameQueue {
    */
   pushLong(header: FrameHeader, body: LongBody): boolean {
     const { head, rest, release } = body;
-    if (!this.hasRoomFor(head.length + rest.length)) {
+    if (!this.hasCapacityFor(head.length + rest.length)) {
       release();
       return false;
     }
@@ -196,18 +196,18 @@ export class FrameQueue {
   }
 
   async #writeLong({ header, body }: LongFrame): Promise<void> {
-    const { head, rest, roomBefore = 0 } = body;
+    const { head, rest, headroomBefore = 0 } = body;
     const frame = { header, body: head, restBytes: rest.length };
-    const isApart = roomBefore < FRAME_HEADER_BYTES + head.length;
+    const isApart = headroomBefore < FRAME_HEADER_BYTES + head.length;
     try {
       if (isApart || this.#filling.at > 0) {
         const before = this.#takeFilling();
         if (isApart) this.#copy(before, frame);
         await this.#writeBuffer(before);
       }
-      const restRoomBytes = roomBefore - FRAME_HEADER_BYTES - head.length;
+      const restHeadroomBytes = headroomBefore - FRAME_HEADER_BYTES - head.length;
       if (isApart) await this.#write(rest);
-      else await this.#write(withHead(rest, frame), restRoomBytes);
+      else await this.#write(withHead(rest, frame), restHeadroomBytes);
     } finally {
       this.#release(body);
     }
@@ -219,10 +219,10 @@ export class FrameQueue {
   }
 
   /** Writes so much at a time that one sees that the other side takes it, even on a slow link. */
-  async #write(bytes: Uint8Array, roomBytes = 0): Promise<void> {
+  async #write(bytes: Uint8Array, headroomBytes = 0): Promise<void> {
     for (let from = 0; from < bytes.length && !this.#isClosed; from += WRITE_BYTES_MAX) {
       const piece = bytes.subarray(from, from + WRITE_BYTES_MAX);
-      await this.#connection.write(piece, from === 0 ? roomBytes : 0);
+      await this.#connection.write(piece, from === 0 ? headroomBytes : 0);
       this.#onWritten();
     }
   }

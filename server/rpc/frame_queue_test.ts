@@ -63,12 +63,12 @@ Deno.test("FrameQueue.pushLong() sends a body from where it is, after the short 
 });
 
 Deno.test("FrameQueue.pushLong() sends all in one write if there is room before the body", async () => {
-  for (const roomBefore of [12, 13]) {
+  for (const headroomBefore of [12, 13]) {
     const { queue, held } = newQueue();
     const rest = new Uint8Array(70_000).fill(7).subarray(20);
-    const body = { head: Uint8Array.of(1), rest, roomBefore, release: () => {} };
+    const body = { head: Uint8Array.of(1), rest, headroomBefore, release: () => {} };
     assert.ok(queue.pushLong(header(5), body));
-    await held.end(roomBefore === 12 ? 2 : 1);
+    await held.end(headroomBefore === 12 ? 2 : 1);
     assert.equal(queue.queuedBytes, 0);
     const reader = new FrameReader({ bufferBytes: 100_000, maxBodyBytes: 100_000 });
     const bytes = concatBytes(held.written);

@@ -35,14 +35,14 @@
  * | raft address | string | `HOST:PORT` for other nodes |
  * | client address | string | `HOST:PORT` for clients |
  * | past node epochs | 1 and a uuid, or 0; u32, that many uuids | what the directory remembers (server/rpc/node_epochs.ts): the confirmed epoch, if there is one, and the pending ones |
- * | rollback counter | u64 | its value when the process began (server/rollback_detection/) |
+ * | rollback counter | u64 | its value when the process began (server/cluster/rollback_detection/) |
  *
  * Later versions may add fields at the end. Older nodes ignore them. Body of `refused`:
  *
  * | field | type | |
  * | ----- | ---- | - |
  * | reason | string | |
- * | code | u8 | {@link RefusalCode} |
+ * | code | u8 | {@link RejectionCode} |
  * | proof | bytes | HMAC over all frames before, reason and code; empty: the other side had proved nothing |
  *
  * @module
@@ -147,7 +147,7 @@ export interface Hello extends NodeIdentity, Omit<Opening, "nonce"> {
 }
 
 /** Why a node is refused. */
-export const RefusalCode = {
+export const RejectionCode = {
   /** It may be accepted later. */
   notNow: 0,
   /** Its incarnation was removed from the cluster. Final. */
@@ -157,7 +157,7 @@ export const RefusalCode = {
   /** It belongs to another cluster. */
   otherCluster: 3,
   /** Its data directory is an older copy. Final. */
-  olderCopy: 4,
+  rolledBackCopy: 4,
   /** Another process with its id and data directory is connected. It may be accepted when that one is gone. */
   alreadyRunning: 5,
   /** The other side has the same id. Mostly the node has connected to itself. */
@@ -167,13 +167,13 @@ export const RefusalCode = {
   /** A new node needs a token to join the other side's cluster. */
   needsToken: 8,
 } as const;
-/** One of {@link RefusalCode}, or a code of a later version. */
-export type RefusalCode = number;
+/** One of {@link RejectionCode}, or a code of a later version. */
+export type RejectionCode = number;
 
 /** What the refusing side sends. */
 export interface Refusal {
   reason: string;
-  code: RefusalCode;
+  code: RejectionCode;
   /** Whether it has proved that it belongs to the cluster. Any program can listen at the address of a node that is down. */
   isProved: boolean;
 }
@@ -184,13 +184,13 @@ export interface Refusal {
  */
 export type Admission =
   | { ok: true }
-  | { refuse: string; code?: RefusalCode; isWrongPassword?: boolean };
+  | { refuse: string; code?: RejectionCode; isWrongPassword?: boolean };
 /** The node's policy, for connections in both directions. */
 export type Admit = (hello: Hello, side: "incoming" | "outgoing") => Admission;
 
 /** One side has refused the other. */
-export class HandshakeRefusedError extends Error {
-  override readonly name = "HandshakeRefusedError";
+export class HandshakeRejectedError extends Error {
+  override readonly name = "HandshakeRejectedError";
   constructor(
     message: string,
     /** What the other side sent; `null` if this side refused. */
@@ -238,7 +238,7 @@ function readVersion(reader: ByteReader): number {
  *
  * @throws {MalformedError}
  */
-export function versionRefusal(body: Uint8Array): string | undefined {
+export function versionRejection(body: Uint8Array): string | undefined {
   const version = readVersion(new ByteReader(body));
   if (Math.abs(version - PROTOCOL_VERSION) <= 1) return undefined;
   return `One node speaks protocol version ${version}, the other one version ${PROTOCOL_VERSION}; only ` +
@@ -246,7 +246,7 @@ export function versionRefusal(body: Uint8Array): string | undefined {
 }
 
 /** Encodes the body of `refused`, without the proof. */
-export function encodeRefusal({ code, reason }: Pick<Refusal, "code" | "reason">): Uint8Array {
+export function encodeRejection({ code, reason }: Pick<Refusal, "code" | "reason">): Uint8Array {
   let text = reason;
   while (new TextEncoder().encode(text).length > MAX_REASON_BYTES) {
     text = text.slice(0, Math.floor(text.length / 2));
@@ -255,7 +255,7 @@ export function encodeRefusal({ code, reason }: Pick<Refusal, "code" | "reason">
 }
 
 /** `isRight`: whether a proof is right, for what was refused. @throws {MalformedError} */
-export function decodeRefusal(
+export function decodeRejection(
   body: Uint8Array,
   isRight: (proof: Uint8Array, refused: Uint8Array) => boolean = () => false,
 ): Refusal {
@@ -294,7 +294,7 @@ export interface HandshakeResult {
  * Performs the handshake on the connecting side. Closes the connection if it fails.
  *
  * @param options `forNode`: the node that should be there; 0: any.
- * @throws {HandshakeRefusedError} if either side refuses, {MalformedError | NetworkError} if the other side is not a
+ * @throws {HandshakeRejectedError} if either side refuses, {MalformedError | NetworkError} if the other side is not a
  * node.
  */
 export function initiateHandshake(
@@ -324,7 +324,7 @@ export function initiateHandshake(
     const welcome = new ByteReader(reader.body);
     const given = welcome.bytes();
     const body = welcome.rest();
-    const misfit = versionRefusal(body);
+    const misfit = versionRejection(body);
     if (misfit !== undefined) await refuse(connection, { refuse: misfit });
     const other: Hello = {
       ...decodeHello(body),
@@ -347,7 +347,7 @@ export function initiateHandshake(
 /**
  * Performs the handshake on the listening side. Closes the connection if it fails.
  *
- * @throws {HandshakeRefusedError | MalformedError | NetworkError}
+ * @throws {HandshakeRejectedError | MalformedError | NetworkError}
  */
 export function acceptHandshake(
   connection: Connection,
@@ -358,7 +358,7 @@ export function acceptHandshake(
     const self = options.self();
     await readFrame(connection, reader, FrameKind.hello);
     const body = reader.body.slice();
-    const misfit = versionRefusal(body);
+    const misfit = versionRejection(body);
     if (misfit !== undefined) await refuse(connection, { refuse: misfit });
     const claimed = decodeHello(body);
     const { rotating } = keys, hasSecret = claimed.claim.kind === ClaimKind.secret;
@@ -386,8 +386,8 @@ export function acceptHandshake(
     const hasPacketMac = !!network.packetMac;
     const opening = { purpose, nonce: NO_NONCE, forNode: nodeId, claim, hasPacketMac };
     const answer = encodeHello(self, opening);
-    const answerProof = key === undefined ? NO_PROOF : prove(key, "welcome", [...said, answer]);
-    const welcome = new ByteWriter().bytes(answerProof).raw(answer).copy();
+    const respondToProof = key === undefined ? NO_PROOF : prove(key, "welcome", [...said, answer]);
+    const welcome = new ByteWriter().bytes(respondToProof).raw(answer).copy();
     await writeHandshake(connection, FrameKind.welcome, welcome);
     const session = begin(connection, reader, options, {
       key: key ?? null,
@@ -416,21 +416,21 @@ function isForOther({ forNode }: Hello, { nodeId }: NodeIdentity): { refuse: str
   return { refuse: `node ${forNode} was looked for here, but node ${nodeId} is there` };
 }
 
-/** @throws {HandshakeRefusedError} always, after the other side has been told. */
+/** @throws {HandshakeRejectedError} always, after the other side has been told. */
 async function refuse(
   connection: Connection,
-  { code = RefusalCode.notNow, refuse: reason }: { refuse: string; code?: RefusalCode },
+  { code = RejectionCode.notNow, refuse: reason }: { refuse: string; code?: RejectionCode },
   { hello, key, said = [] }: {
     hello?: Hello;
     key?: Uint8Array | undefined;
     said?: readonly Uint8Array[];
   } = {},
 ): Promise<never> {
-  const body = encodeRefusal({ reason, code });
+  const body = encodeRejection({ reason, code });
   const proof = key === undefined ? NO_PROOF : prove(key, "refuse", [...said, body]);
   await writeHandshake(connection, FrameKind.refused, concatBytes([body, proof]));
   const who = hello === undefined ? "a node" : `node ${hello.nodeId}`;
-  throw new HandshakeRefusedError(`Refused ${who} at ${connection.remote}: ${reason}`, null);
+  throw new HandshakeRejectedError(`Refused ${who} at ${connection.remote}: ${reason}`, null);
 }
 
 /**
@@ -490,12 +490,12 @@ async function withDeadline(
   }
 }
 
-/** Reads the next frame, which must be of this kind. `isRight`: see {@link decodeRefusal}. */
+/** Reads the next frame, which must be of this kind. `isRight`: see {@link decodeRejection}. */
 async function readFrame(
   connection: Connection,
   reader: FrameReader,
   kind: FrameKind,
-  isRight?: Parameters<typeof decodeRefusal>[1],
+  isRight?: Parameters<typeof decodeRejection>[1],
 ): Promise<void> {
   while (!hasFrame(connection, reader)) {
     const count = await connection.read(reader.space());
@@ -508,9 +508,9 @@ async function readFrame(
   if (reader.kind !== FrameKind.refused) {
     throw new MalformedError(`A frame of kind ${reader.kind} is not part of a handshake.`);
   }
-  const refusal = decodeRefusal(reader.body, isRight);
+  const refusal = decodeRejection(reader.body, isRight);
   const text = `${connection.remote} refused this node: ${refusal.reason}`;
-  throw new HandshakeRefusedError(text, refusal);
+  throw new HandshakeRejectedError(text, refusal);
 }
 
 function hasFrame(connection: Connection, reader: FrameReader): boolean {

@@ -6,10 +6,10 @@ import {
   acceptHandshake,
   type Admission,
   decodeHello,
-  decodeRefusal,
+  decodeRejection,
   encodeHello,
-  encodeRefusal,
-  HandshakeRefusedError,
+  encodeRejection,
+  HandshakeRejectedError,
   type Hello,
   initiateHandshake,
   MAX_HANDSHAKE_BODY_BYTES,
@@ -17,8 +17,8 @@ import {
   type NodeIdentity,
   type Opening,
   PROTOCOL_VERSION,
-  RefusalCode,
-  versionRefusal,
+  RejectionCode,
+  versionRejection,
 } from "./handshake.ts";
 import { ClaimKind, type NodeKeys } from "./proof.ts";
 import {
@@ -76,7 +76,7 @@ Deno.test("decodeHello() throws only MalformedError, for any bytes and any damag
   });
   const cut = fc.nat(good.length).map((length) => good.subarray(0, length));
   fc.assert(fc.property(fc.oneof(fc.uint8Array(), damaged, cut), (bytes) => {
-    for (const decode of [decodeHello, decodeRefusal]) {
+    for (const decode of [decodeHello, decodeRejection]) {
       try {
         decode(bytes);
       } catch (error) {
@@ -86,26 +86,26 @@ Deno.test("decodeHello() throws only MalformedError, for any bytes and any damag
   }));
 });
 
-Deno.test("versionRefusal() accepts neighbouring versions, and says what to upgrade", () => {
-  const refusalOf = (version: number) => {
+Deno.test("versionRejection() accepts neighbouring versions, and says what to upgrade", () => {
+  const rejectionOf = (version: number) => {
     const body = encodeHello(identity, opening);
     new DataView(body.buffer).setUint16(4, version, true);
-    return versionRefusal(body);
+    return versionRejection(body);
   };
-  for (const more of [0, 1, -1]) assert.equal(refusalOf(PROTOCOL_VERSION + more), undefined);
+  for (const more of [0, 1, -1]) assert.equal(rejectionOf(PROTOCOL_VERSION + more), undefined);
   for (const more of [2, -2]) {
-    assert.match(refusalOf(PROTOCOL_VERSION + more)!, /version \d+; .* Upgrade the older one/);
+    assert.match(rejectionOf(PROTOCOL_VERSION + more)!, /version \d+; .* Upgrade the older one/);
   }
 });
 
-Deno.test("encodeRefusal() keeps any reason within a handshake frame", () => {
+Deno.test("encodeRejection() keeps any reason within a handshake frame", () => {
   fc.assert(fc.property(fc.string({ unit: "grapheme", maxLength: 5000 }), (reason) => {
-    const body = encodeRefusal({ reason, code: RefusalCode.removed });
+    const body = encodeRejection({ reason, code: RejectionCode.removed });
     assert.ok(body.length <= MAX_HANDSHAKE_BODY_BYTES - 32);
-    assert.equal(decodeRefusal(body).code, RefusalCode.removed);
+    assert.equal(decodeRejection(body).code, RejectionCode.removed);
   }));
-  const refusal = { reason: "full", code: RefusalCode.otherCluster };
-  assert.deepEqual(decodeRefusal(encodeRefusal(refusal)), { ...refusal, isProved: false });
+  const refusal = { reason: "full", code: RejectionCode.otherCluster };
+  assert.deepEqual(decodeRejection(encodeRejection(refusal)), { ...refusal, isProved: false });
 });
 
 const timeoutMs = 1000;
@@ -135,7 +135,7 @@ Deno.test("acceptHandshake() refuses a version that is too different, and says w
   const body = encodeHello(identity, opening);
   new DataView(body.buffer).setUint16(4, PROTOCOL_VERSION + 2, true);
   await client.write(encodeFrame({ kind: FrameKind.hello, method: 0, callId: 0 }, body));
-  await assert.rejects(world.settle(accepting), HandshakeRefusedError);
+  await assert.rejects(world.settle(accepting), HandshakeRejectedError);
   const reader = new FrameReader({ bufferBytes: 4096, maxBodyBytes: 4000 });
   while (!reader.next()) {
     const got = await world.settle(client.read(reader.space()));
@@ -144,7 +144,7 @@ Deno.test("acceptHandshake() refuses a version that is too different, and says w
   }
   assert.equal(reader.kind, FrameKind.refused);
   const version = new RegExp(`protocol version ${PROTOCOL_VERSION + 2}`);
-  assert.match(decodeRefusal(reader.body).reason, version);
+  assert.match(decodeRejection(reader.body).reason, version);
   close();
 });
 
@@ -168,7 +168,7 @@ Deno.test("initiateHandshake() can refuse the other side, and both sides get the
     reader.filled(got);
   }
   assert.equal(reader.kind, FrameKind.refused);
-  assert.match(decodeRefusal(reader.body).reason, /wrong cluster/);
+  assert.match(decodeRejection(reader.body).reason, /wrong cluster/);
   close();
 });
 
@@ -216,7 +216,7 @@ async function meet(
     purpose: "stream",
   });
   const [begun] = await world.settle(Promise.allSettled([beginning, accepting]));
-  const error = begun.status === "rejected" ? begun.reason as HandshakeRefusedError : null;
+  const error = begun.status === "rejected" ? begun.reason as HandshakeRejectedError : null;
   return { ...seen, refusal: error?.byOther };
 }
 
@@ -234,7 +234,7 @@ Deno.test("A handshake proves to both sides that the other one has the key, or t
 });
 
 Deno.test("A refusal is proved only by a node that has the caller's key", async () => {
-  const admission = { refuse: "removed", code: RefusalCode.removed };
+  const admission = { refuse: "removed", code: RejectionCode.removed };
   const refusalFor = async (caller: NodeKeys, other: NodeKeys) =>
     (await meet({ caller, other }, { admission })).refusal;
   const { refuse: reason, code } = admission;

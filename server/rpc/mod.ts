@@ -12,16 +12,16 @@ export * from "./dispatcher.ts";
 export * from "./service.ts";
 export {
   type Admission,
-  HandshakeRefusedError,
+  HandshakeRejectedError,
   type Hello,
   NO_CLUSTER,
   type NodeIdentity,
   PROTOCOL_VERSION,
   type Refusal,
-  RefusalCode,
+  RejectionCode,
 } from "./handshake.ts";
 export { ClaimKind, type NodeKeys, type ProvableClaim, type RotatingSecret } from "./proof.ts";
 export { Peers } from "./peers.ts";
 export { ACCEPT_MS, type PortProbe } from "./port_probe.ts";
-export { DEAD_AFTER_MS, type Reply, type ReplyMemory } from "./rpc_connection.ts";
+export { DEAD_AFTER_MS, type Reply, type ResponseMemory } from "./rpc_connection.ts";
 export { type Caller, type RpcHandler, RpcServer } from "./rpc_server.ts";

@@ -16,7 +16,7 @@
  * @module
  */
 
-import { keepAdvice } from "../../storage/mod.ts";
+import { preserveDirectoryAdvice } from "../../storage/mod.ts";
 
 /** The earlier node epochs that a data directory remembers, in `node.json` and in the handshake. */
 export interface PastNodeEpochs {
@@ -73,7 +73,7 @@ export function withConfirmed(
  * Whether a node has an older copy of its directory. `registered` is its epoch in metadata. The calling node's metadata
  * may be behind, and have an epoch from before those that the directory remembers.
  */
-export function isOlderCopy(
+export function isRolledBackCopy(
   registered: string,
   node: { nodeEpoch: string; pastNodeEpochs: PastNodeEpochs },
 ): boolean {
@@ -86,7 +86,7 @@ export function isOlderCopy(
 }
 
 /** The error text for both sides. `seen`: what the cluster has seen of the directory, and the copy lacks. */
-export function olderCopyText(id: number, seen = "a later start of it"): string {
+export function rolledBackText(id: number, seen = "a later start of it"): string {
   return `the data directory of node ${id} is an older copy: the cluster has seen ${seen}. ` +
-    keepAdvice(id);
+    preserveDirectoryAdvice(id);
 }

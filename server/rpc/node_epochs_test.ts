@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import {
-  isOlderCopy,
+  isRolledBackCopy,
   nextNodeEpoch,
   NO_PAST_NODE_EPOCHS,
   nodeEpochNumber,
@@ -41,7 +41,7 @@ Deno.test("nextNodeEpoch() counts the starts of a directory in valid UUIDs", () 
   assert.equal(nodeEpochNumber(uuid(1)), null);
 });
 
-Deno.test("isOlderCopy() recognizes each copy from before the last registered start", () => {
+Deno.test("isRolledBackCopy() recognizes each copy from before the last registered start", () => {
   let former = NO_PAST_NODE_EPOCHS;
   const copies: PastNodeEpochs[] = [];
   let registered = "";
@@ -50,30 +50,30 @@ Deno.test("isOlderCopy() recognizes each copy from before the last registered st
     ({ nodeEpoch: registered, former } = start(former, n % 2 === 0));
   }
   for (const [n, copy] of copies.entries()) {
-    assert.equal(isOlderCopy(registered, comes(copy)), true, `copy ${n}`);
+    assert.equal(isRolledBackCopy(registered, comes(copy)), true, `copy ${n}`);
   }
-  assert.equal(isOlderCopy(registered, comes(former)), false);
+  assert.equal(isRolledBackCopy(registered, comes(former)), false);
 });
 
-Deno.test("isOlderCopy() recognizes a copy that was started more often than the original", () => {
+Deno.test("isRolledBackCopy() recognizes a copy that was started more often than the original", () => {
   const copied = start(NO_PAST_NODE_EPOCHS).former;
   const { nodeEpoch: registered } = start(copied);
   let copy = copied;
   for (let n = 0; n < 5; n++) {
-    assert.equal(isOlderCopy(registered, comes(copy)), true);
+    assert.equal(isRolledBackCopy(registered, comes(copy)), true);
     copy = start(copy, false).former;
   }
 });
 
-Deno.test("isOlderCopy() distinguishes two copies that were started equally often", () => {
+Deno.test("isRolledBackCopy() distinguishes two copies that were started equally often", () => {
   const copied = start(NO_PAST_NODE_EPOCHS).former;
   const [original, copy] = [start(copied), start(copied)];
   assert.equal(nodeEpochNumber(original.nodeEpoch), nodeEpochNumber(copy.nodeEpoch));
-  assert.equal(isOlderCopy(copy.nodeEpoch, comes(original.former)), true);
-  assert.equal(isOlderCopy(copy.nodeEpoch, comes(copy.former)), false);
+  assert.equal(isRolledBackCopy(copy.nodeEpoch, comes(original.former)), true);
+  assert.equal(isRolledBackCopy(copy.nodeEpoch, comes(copy.former)), false);
 });
 
-Deno.test("isOlderCopy() accepts a node when metadata or its directory is behind", () => {
+Deno.test("isRolledBackCopy() accepts a node when metadata or its directory is behind", () => {
   const first = start(NO_PAST_NODE_EPOCHS);
   const second = start(first.former);
   const unheard = start(second.former, false);
@@ -82,7 +82,7 @@ Deno.test("isOlderCopy() accepts a node when metadata or its directory is behind
   for (
     const known of [first.nodeEpoch, second.nodeEpoch, unheard.nodeEpoch, now.nodeEpoch, uuid(7)]
   ) {
-    assert.equal(isOlderCopy(known, now), false, known);
+    assert.equal(isRolledBackCopy(known, now), false, known);
   }
 });
 
@@ -98,7 +98,7 @@ Deno.test("withPending() never forgets an epoch that may have been registered", 
   // Metadata may have any of them when a start without a number follows.
   for (const nodeEpoch of epochs) {
     assert.equal(
-      isOlderCopy(nodeEpoch, { nodeEpoch: uuid(++drawn), pastNodeEpochs: former }),
+      isRolledBackCopy(nodeEpoch, { nodeEpoch: uuid(++drawn), pastNodeEpochs: former }),
       false,
       nodeEpoch,
     );
@@ -117,9 +117,9 @@ Deno.test("withConfirmed() drops earlier epochs, and unknown ones are still reco
   const settled = withConfirmed(after.former, uuid(++drawn));
   assert.deepEqual(settled, { confirmed: after.nodeEpoch, pending: [] });
   for (const known of [first.nodeEpoch, second.nodeEpoch, after.nodeEpoch]) {
-    assert.equal(isOlderCopy(known, comes(settled)), false, known);
+    assert.equal(isRolledBackCopy(known, comes(settled)), false, known);
   }
   const later = start(start(settled).former).nodeEpoch;
-  assert.equal(isOlderCopy(later, comes(settled)), true);
-  assert.equal(isOlderCopy(third.nodeEpoch, comes(after.former)), true);
+  assert.equal(isRolledBackCopy(later, comes(settled)), true);
+  assert.equal(isRolledBackCopy(third.nodeEpoch, comes(after.former)), true);
 });

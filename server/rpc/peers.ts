@@ -23,7 +23,7 @@ import type { FrameReader } from "./frame.ts";
 import { outgoingBytesMax } from "./frame_queue.ts";
 import {
   type HandshakeOptions,
-  HandshakeRefusedError,
+  HandshakeRejectedError,
   type Hello,
   initiateHandshake,
   type Refusal,
@@ -61,16 +61,16 @@ export interface PeersOptions extends Omit<HandshakeOptions, "timeoutMs"> {
   logger: Logger;
   /** Called when a peer, or another program at its address, refuses this node. */
   onRefused?: (nodeId: number, refusal: Refusal) => void;
-  /** Called when there is the sign for a peer ({@link Peers.signOf}), perhaps several times. */
-  onSign?: (nodeId: number) => void;
+  /** Called when there is the sign for a peer ({@link Peers.portClosedOf}), perhaps several times. */
+  onPeerPortClosed?: (nodeId: number) => void;
 }
 
 interface LinkOptions extends PeersOptions {
   /** Called when something has come from a peer. */
-  onHeard: (nodeId: number) => void;
+  onContact: (nodeId: number) => void;
   /** Called when nothing listens at a peer's port. */
   onPortClosed: (nodeId: number) => void;
-  lastHeardMs: (nodeId: number) => number;
+  lastContactMs: (nodeId: number) => number;
   /** Called with a peer's wall clock, milliseconds since 1970. */
   onWallClock: (nodeId: number, wallMs: number) => void;
 }
@@ -82,7 +82,7 @@ interface LinkOptions extends PeersOptions {
 export class Peers {
   readonly #options: LinkOptions;
   readonly #links = new Map<number, PeerLink>();
-  readonly #lastHeardMs = new Map<number, number>();
+  readonly #lastContactMs = new Map<number, number>();
   /** The same, but only for the connections that other nodes have made to call this one. */
   readonly #lastCalledMs = new Map<number, number>();
   /**
@@ -98,9 +98,9 @@ export class Peers {
   constructor(options: PeersOptions) {
     this.#options = {
       ...options,
-      onHeard: (nodeId) => this.#noteHeard(nodeId),
+      onContact: (nodeId) => this.#recordContact(nodeId),
       onPortClosed: (nodeId) => this.#maybeSign(nodeId),
-      lastHeardMs: (nodeId) => this.lastHeardMs(nodeId),
+      lastContactMs: (nodeId) => this.lastContactMs(nodeId),
       onWallClock: (nodeId, wallMs) =>
         this.#wallStartsMs.set(nodeId, wallMs - options.clock.nowMs()),
     };
@@ -119,7 +119,7 @@ export class Peers {
   remove(nodeId: number): void {
     this.#links.get(nodeId)?.close(`Node ${nodeId} was removed.`);
     this.#links.delete(nodeId);
-    this.#lastHeardMs.delete(nodeId);
+    this.#lastContactMs.delete(nodeId);
     this.#lastCalledMs.delete(nodeId);
     this.#wallStartsMs.delete(nodeId);
   }
@@ -188,7 +188,7 @@ export class Peers {
 
   /**
    * Calls the node at an address, over a separate connection: for joining, before ids are known. Fails like `call`, or
-   * with {HandshakeRefusedError} if either side refuses the other.
+   * with {HandshakeRejectedError} if either side refuses the other.
    */
   async callAddress(
     address: Address,
@@ -215,7 +215,7 @@ export class Peers {
       });
       const rpc = new RpcConnection(session.connection, session.reader, {
         clock,
-        onHeard: () => {},
+        onContact: () => {},
         onClosed: () => {},
       });
       rpc.start();
@@ -235,8 +235,8 @@ export class Peers {
    * than the one in metadata, which may be older. Otherwise, when several nodes have moved, each change of metadata
    * would restore old addresses of nodes that can't announce their new ones yet, and they never could.
    */
-  onHeard(nodeId: number, address?: Address): void {
-    this.#noteHeard(nodeId);
+  onContact(nodeId: number, address?: Address): void {
+    this.#recordContact(nodeId);
     if (address !== undefined) {
       this.#lastCalledMs.set(nodeId, this.#options.clock.nowMs());
       this.#callers.add(nodeId);
@@ -248,7 +248,7 @@ export class Peers {
   }
 
   /** Call when the connection that a node has made to this one has ended. */
-  onCallerGone(nodeId: number): void {
+  onCallerDisconnected(nodeId: number): void {
     this.#callers.delete(nodeId);
     this.#maybeSign(nodeId);
   }
@@ -260,10 +260,10 @@ export class Peers {
    * ⛔ A refusal counts only if this process was connected to the node, the attempt began after the last byte from there,
    * and the node's own connection has ended, too. A load balancer may refuse new connections to a node that works on.
    */
-  signOf(nodeId: number): string | null {
+  portClosedOf(nodeId: number): string | null {
     const link = this.#links.get(nodeId);
     if (link?.hello === undefined || this.#callers.has(nodeId)) return null;
-    return link.refusedMs > this.lastHeardMs(nodeId) ? link.hello.nodeEpoch : null;
+    return link.refusedMs > this.lastContactMs(nodeId) ? link.hello.nodeEpoch : null;
   }
 
   /** Asks the node's machine whether its process exists. `null`: its address isn't known. */
@@ -276,8 +276,8 @@ export class Peers {
    * When something last came from the node, on either side's connection, by this node's clock; −Infinity for never.
    * Idle connections ping every 250 ms, so a healthy node was heard within that time.
    */
-  lastHeardMs(nodeId: number): number {
-    return this.#lastHeardMs.get(nodeId) ?? -Infinity;
+  lastContactMs(nodeId: number): number {
+    return this.#lastContactMs.get(nodeId) ?? -Infinity;
   }
 
   /**
@@ -297,8 +297,8 @@ export class Peers {
   }
 
   /** Whether the node was heard within the last `withinMs`. */
-  wasHeard(nodeId: number, withinMs: number = DEAD_AFTER_MS): boolean {
-    return this.#options.clock.nowMs() - this.lastHeardMs(nodeId) < withinMs;
+  hadContact(nodeId: number, withinMs: number = DEAD_AFTER_MS): boolean {
+    return this.#options.clock.nowMs() - this.lastContactMs(nodeId) < withinMs;
   }
 
   /** The present times of other nodes' wall clocks, as far as known, milliseconds since 1970. */
@@ -323,11 +323,11 @@ export class Peers {
   }
 
   #maybeSign(nodeId: number): void {
-    if (this.signOf(nodeId) !== null) this.#options.onSign?.(nodeId);
+    if (this.portClosedOf(nodeId) !== null) this.#options.onPeerPortClosed?.(nodeId);
   }
 
-  #noteHeard(nodeId: number): void {
-    this.#lastHeardMs.set(nodeId, this.#options.clock.nowMs());
+  #recordContact(nodeId: number): void {
+    this.#lastContactMs.set(nodeId, this.#options.clock.nowMs());
   }
 }
 
@@ -446,11 +446,11 @@ class PeerLink {
   /** Whether a failed attempt has shown how the peer is, so that the next one can wait. Reports a closed port. */
   #isAnswer(error: unknown, beganMs: number): boolean {
     const code = error instanceof NetworkError ? error.code : null;
-    if (code !== "Refused") return code === "Timeout" || error instanceof HandshakeRefusedError;
+    if (code !== "Refused") return code === "Timeout" || error instanceof HandshakeRejectedError;
     this.refusedMs = beganMs;
     if (!this.#isStopped) this.#options.onPortClosed(this.nodeId);
     // The last bytes of a process may be read after the attempt began.
-    return this.#options.lastHeardMs(this.nodeId) < beganMs;
+    return this.#options.lastContactMs(this.nodeId) < beganMs;
   }
 
   get #isStopped(): boolean {
@@ -476,11 +476,11 @@ class PeerLink {
   }
 
   #adopt(connection: Connection, reader: FrameReader): Promise<void> {
-    const { clock, onHeard, onWallClock } = this.#options;
+    const { clock, onContact, onWallClock } = this.#options;
     return new Promise((resolve) => {
       const rpc = new RpcConnection(connection, reader, {
         clock,
-        onHeard: () => onHeard(this.nodeId),
+        onContact: () => onContact(this.nodeId),
         onWallClock: (wallMs) => onWallClock(this.nodeId, wallMs),
         onClosed: (reason) => {
           this.#connection = null;
@@ -496,7 +496,7 @@ class PeerLink {
       this.#failures = 0;
       this.#lastLogged = "";
       this.#logger.log("info", "connected to peer");
-      onHeard(this.nodeId);
+      onContact(this.nodeId);
       rpc.start();
       this.#endAttempt();
     });
@@ -507,7 +507,7 @@ class PeerLink {
     this.#lastError = errorMessage(error);
     this.#endAttempt();
     if (this.#isStopped) return;
-    const refusal = error instanceof HandshakeRefusedError ? error.byOther : null;
+    const refusal = error instanceof HandshakeRejectedError ? error.byOther : null;
     if (refusal !== null) this.#options.onRefused?.(this.nodeId, refusal);
     if (this.#isStopped) return;
     const missingMs = this.#options.clock.nowMs() - this.#missingSinceMs;

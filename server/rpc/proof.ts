@@ -24,7 +24,7 @@ export const ClaimKind = {
   password: 1,
   /** The secret that the cluster gives to its members. */
   secret: 2,
-  /** A token with which a new node may join (server/membership/cluster_keys.ts). */
+  /** A token with which a new node may join (server/cluster/membership/cluster_keys.ts). */
   token: 3,
 } as const;
 /** One of {@link ClaimKind}, or a kind of a later version. */
@@ -52,7 +52,7 @@ export interface NodeKeys {
   readonly rotating?: RotatingSecret | undefined;
 }
 
-/** What a handshake needs to bring the side with the older secret up to date (server/membership/node_secret.ts). */
+/** What a handshake needs to bring the side with the older secret up to date (server/cluster/membership/node_secret.ts). */
 export interface RotatingSecret {
   /** Number of rotations that this node has adopted. */
   readonly generation: number;

@@ -25,11 +25,11 @@ import {
   PeerUnavailableError,
   RemoteError,
   RpcCode,
-  RpcRefusal,
+  RpcRejection,
 } from "../common/call_errors.ts";
 import { shareBytes } from "../common/mod.ts";
 import { type FrameHeader, FrameKind, type FrameReader } from "./frame.ts";
-import { decodeRefusal } from "./handshake.ts";
+import { decodeRejection } from "./handshake.ts";
 import { FrameQueue, type LongBody, outgoingBytesMax } from "./frame_queue.ts";
 
 /** Calls that may wait for a reply on one connection. */
@@ -46,7 +46,7 @@ const PAUSE_READING_BYTES = 8 * 1024 * 1024;
 const HELD_BYTES_MAX = 32 * 1024 * 1024;
 /** What a request that waits takes besides its body, about. */
 const REQUEST_BYTES = 128;
-const SHORT_REPLY_BYTES = 4096;
+const SHORT_RESPONSE_BYTES = 4096;
 /** A side that has received or sent nothing for so long sends a ping, milliseconds. */
 export const IDLE_PING_MS = 250;
 /** Interval of pings on a busy connection, milliseconds. They carry the sender's wall clock. */
@@ -64,7 +64,7 @@ const EMPTY = new Uint8Array(0);
 /**
  * Handles one call or one-way message. It is called in the order of arrival, without waiting for earlier calls. ⚠
  * `body` is a view of the read buffer, valid until the handler returns or first awaits: copy what is needed later. To
- * refuse, throw an {@link RpcRefusal} or reject with it.
+ * refuse, throw an {@link RpcRejection} or reject with it.
  */
 export type Dispatch = (method: number, body: Uint8Array) => DispatchResult;
 /** A reply's body. It is copied before the next turn, unless it is a {@link LongBody}. */
@@ -79,13 +79,13 @@ interface Request {
 }
 
 /** Returns memory for a long reply of so many bytes. The reply is at its beginning. */
-export type ReplyMemory = (bytes: number) => Uint8Array;
+export type ResponseMemory = (bytes: number) => Uint8Array;
 
 /** How to make a call. */
 export interface CallOptions {
   timeoutMs: number;
   /** Default: new memory. */
-  memory?: ReplyMemory | undefined;
+  memory?: ResponseMemory | undefined;
 }
 
 /** What a connection needs, and what it reports. */
@@ -96,7 +96,7 @@ export interface RpcConnectionOptions {
   /** Bytes of replies that may wait for room in the queue. Then further ones are dropped, except short ones. */
   waitingBytesMax?: number | undefined;
   /** Called when any bytes have arrived, or the other side takes replies that it must take before we read on. */
-  onHeard: () => void;
+  onContact: () => void;
   /** Called now and then with the other side's wall clock, milliseconds since 1970. */
   onWallClock?: (wallMs: number) => void;
   /** Called once, after all waiting calls were rejected. */
@@ -126,7 +126,7 @@ export class RpcConnection {
   #isClosed = false;
   #isReadingPaused = false;
   #pingTimer: Timer | null = null;
-  #lastHeardMs: number;
+  #lastContactMs: number;
   #sentSinceTick = true;
   #lastTickMs: number;
   #sentWallClockMs = -Infinity;
@@ -148,11 +148,11 @@ export class RpcConnection {
       onWritten: () => {
         // Nothing can be heard from a side that we don't read from. That it takes its replies shows that it is there.
         if (!this.#isReadingPaused) return;
-        this.#lastHeardMs = options.clock.nowMs();
-        options.onHeard();
+        this.#lastContactMs = options.clock.nowMs();
+        options.onContact();
       },
     });
-    this.#lastHeardMs = this.#lastTickMs = options.clock.nowMs();
+    this.#lastContactMs = this.#lastTickMs = options.clock.nowMs();
   }
 
   /** Begins to read and to ping. */
@@ -225,9 +225,9 @@ export class RpcConnection {
         const count = await this.#connection.read(this.#reader.space());
         if (this.#isClosed) return;
         if (count === null) return this.close("The other side closed it.");
-        this.#lastHeardMs = this.#options.clock.nowMs();
+        this.#lastContactMs = this.#options.clock.nowMs();
         this.#reader.filled(count);
-        this.#options.onHeard();
+        this.#options.onContact();
         this.#handleFrames();
         if (this.#heldBytes > HELD_BYTES_MAX) {
           // Only the replying side waits, so the two sides can't wait for each other.
@@ -250,7 +250,7 @@ export class RpcConnection {
           else this.#handleRequest(reader);
           break;
         case FrameKind.response:
-          this.#calls.resolve(reader.callId, reader.body, reader.isBodyApart);
+          this.#calls.resolve(reader.callId, reader.body, reader.isBodySeparate);
           break;
         case FrameKind.error: {
           const { callId, body } = reader;
@@ -269,7 +269,7 @@ export class RpcConnection {
           break;
         case FrameKind.refused: // the connecting side refused our welcome
           return this.close(
-            `The other side refused this node: ${decodeRefusal(reader.body).reason}`,
+            `The other side refused this node: ${decodeRejection(reader.body).reason}`,
           );
         default:
           throw new MalformedError("A handshake frame came after the handshake.");
@@ -314,13 +314,13 @@ export class RpcConnection {
     }
     if (this.#handled >= MAX_CALLS_HANDLED) {
       const message = `${this.#handled} calls are being handled already: try again later.`;
-      return this.#replyError(callId, new RpcRefusal(RpcCode.overloaded, message));
+      return this.#respondError(callId, new RpcRejection(RpcCode.overloaded, message));
     }
     let result: DispatchResult;
     try {
       result = dispatch(method, body);
     } catch (error) {
-      return this.#replyFailure(error, { callId, method });
+      return this.#respondFailure(error, { callId, method });
     }
     if (!(result instanceof Promise)) return this.#reply(callId, result ?? EMPTY);
     this.#handled++;
@@ -331,7 +331,7 @@ export class RpcConnection {
       },
       (error) => {
         this.#handled--;
-        this.#replyFailure(error, { callId, method });
+        this.#respondFailure(error, { callId, method });
       },
     );
   }
@@ -342,7 +342,7 @@ export class RpcConnection {
       throw new MalformedError("A message came on a connection that only we send on.");
     }
     const onError = (error: unknown) => {
-      if (!(error instanceof RpcRefusal)) onHandlerFailed?.(error, method);
+      if (!(error instanceof RpcRejection)) onHandlerFailed?.(error, method);
     };
     try {
       const result = dispatch(method, body);
@@ -358,15 +358,15 @@ export class RpcConnection {
     if (this.#isClosed || bytes > this.#maxBodyBytes) {
       if (isLong) body.release();
       const message = `The reply has ${bytes} bytes, over the limit of ${this.#maxBodyBytes}.`;
-      return this.#replyError(callId, new RpcRefusal(RpcCode.internal, message));
+      return this.#respondError(callId, new RpcRejection(RpcCode.internal, message));
     }
     this.#sentSinceTick = true;
     const header = { kind: FrameKind.response, method: 0, callId };
-    if (!isLong) return this.#queueReply(header, body);
-    if (this.#queue.hasRoomFor(bytes)) return void this.#queue.pushLong(header, body);
+    if (!isLong) return this.#queueResponse(header, body);
+    if (this.#queue.hasCapacityFor(bytes)) return void this.#queue.pushLong(header, body);
     const copy = concatBytes([body.head, body.rest]);
     body.release();
-    this.#queueReply(header, copy);
+    this.#queueResponse(header, copy);
   }
 
   /**
@@ -377,11 +377,11 @@ export class RpcConnection {
    * What is too much is dropped, as if the network had lost it. An error in its place would say that nothing was done, but
    * a `GET` has taken its messages by now.
    */
-  #queueReply(header: FrameHeader, body: Uint8Array): void {
+  #queueResponse(header: FrameHeader, body: Uint8Array): void {
     if (this.#queue.push(header, body)) return;
     const { length } = body;
-    const mayWait = length <= SHORT_REPLY_BYTES ||
-      this.#waitingBytes + length <= (this.#options.waitingBytesMax ?? shareBytes("nodeReplies"));
+    const mayWait = length <= SHORT_RESPONSE_BYTES ||
+      this.#waitingBytes + length <= (this.#options.waitingBytesMax ?? shareBytes("peerResponses"));
     if (mayWait) this.#queueLater(header, body.slice());
   }
 
@@ -392,18 +392,18 @@ export class RpcConnection {
     this.#queue.push(header, body);
   }
 
-  #replyFailure(error: unknown, call: { callId: number; method: number }): void {
-    if (error instanceof RpcRefusal) return this.#replyError(call.callId, error);
+  #respondFailure(error: unknown, call: { callId: number; method: number }): void {
+    if (error instanceof RpcRejection) return this.#respondError(call.callId, error);
     this.#options.onHandlerFailed?.(error, call.method);
-    this.#replyError(call.callId, new RpcRefusal(RpcCode.internal, errorMessage(error)));
+    this.#respondError(call.callId, new RpcRejection(RpcCode.internal, errorMessage(error)));
   }
 
-  #replyError(callId: number, refusal: RpcRefusal): void {
+  #respondError(callId: number, refusal: RpcRejection): void {
     if (this.#isClosed) return;
     const body = this.#errorWriter.clear()
       .u32(refusal.code).string(refusal.message).bytes(refusal.detail).view;
     this.#sentSinceTick = true;
-    this.#queueReply({ kind: FrameKind.error, method: 0, callId }, body);
+    this.#queueResponse({ kind: FrameKind.error, method: 0, callId }, body);
   }
 
   #armPing(): void {
@@ -419,7 +419,7 @@ export class RpcConnection {
     // other side.
     const isLate = nowMs - this.#lastTickMs > 2 * IDLE_PING_MS;
     this.#lastTickMs = nowMs;
-    const silentMs = nowMs - this.#lastHeardMs;
+    const silentMs = nowMs - this.#lastContactMs;
     if (silentMs >= DEAD_AFTER_MS && !isLate) {
       return this.close(`Nothing was heard for ${Math.round(silentMs)} ms.`);
     }
@@ -436,7 +436,7 @@ export class RpcConnection {
 }
 
 interface PendingCall {
-  memory: ReplyMemory | undefined;
+  memory: ResponseMemory | undefined;
   resolve: (body: Uint8Array) => void;
   reject: (error: Error) => void;
   deadlineMs: number;

@@ -17,7 +17,7 @@ import {
 import {
   acceptHandshake,
   type HandshakeOptions,
-  HandshakeRefusedError,
+  HandshakeRejectedError,
   type HandshakeResult,
   type Hello,
   NO_CLUSTER,
@@ -45,12 +45,12 @@ export interface Caller extends Hello {
 
 /**
  * Handles a call or one-way message, in the order of arrival on its connection. ⚠ `body` is valid until the handler
- * returns or first awaits: copy what is needed later. To refuse a call, throw `RpcRefusal`.
+ * returns or first awaits: copy what is needed later. To refuse a call, throw `RpcRejection`.
  */
 export type RpcHandler = (from: Caller, method: number, body: Uint8Array) => DispatchResult;
 
-/** Slows down password guessing (server/common/wrong_passwords.ts). */
-export interface WrongPasswordGuard {
+/** Slows down password guessing (server/common/login_throttle.ts). */
+export interface LoginThrottleGuard {
   /** The server awaits this before it reads from the connection. */
   delay(connection: Connection): Promise<void>;
   /** Called after a wrong password. */
@@ -66,11 +66,11 @@ export interface RpcServerOptions extends Omit<HandshakeOptions, "timeoutMs"> {
   handler: RpcHandler;
   /** See `RpcConnectionOptions`. */
   waitingBytesMax?: number;
-  wrongPasswords: WrongPasswordGuard;
-  /** Called when something came from a node, with the address that it gives: see `Peers.onHeard`. */
-  onHeard: (nodeId: number, address?: Address) => void;
+  wrongPasswords: LoginThrottleGuard;
+  /** Called when something came from a node, with the address that it gives: see `Peers.onContact`. */
+  onContact: (nodeId: number, address?: Address) => void;
   /** Called when a node's stream has ended, and no newer one replaces it. */
-  onCallerGone?: (nodeId: number) => void;
+  onCallerDisconnected?: (nodeId: number) => void;
   /** Called when a handler throws anything but a refusal. The node decides whether it can continue. */
   onHandlerFailed?: (error: unknown, method: number) => void;
 }
@@ -106,7 +106,7 @@ export class RpcServer {
     this.address = listener.address;
     const { clock, logger } = options;
     acceptAll(listener, { clock, logger, who: "nodes" }, (connection) => {
-      if (!this.#isClosed && this.#hasRoom(connection)) this.#serve(connection);
+      if (!this.#isClosed && this.#hasCapacity(connection)) this.#serve(connection);
       else connection.close();
     });
   }
@@ -139,7 +139,7 @@ export class RpcServer {
    * Returns whether there is room for a connection. If there are too many, it closes one that isn't a node's stream: a node
    * would connect again.
    */
-  #hasRoom(connection: Connection): boolean {
+  #hasCapacity(connection: Connection): boolean {
     const isFull = this.#pending.isFull ||
       this.#pending.count + this.#streams.size >= MAX_NODE_CONNECTIONS;
     const { clock, logger } = this.#options;
@@ -188,7 +188,7 @@ export class RpcServer {
       this.#failuresLogged.clear();
     }
     this.#failuresLogged.add(reason);
-    const isRefused = error instanceof HandshakeRefusedError;
+    const isRefused = error instanceof HandshakeRejectedError;
     // While a node joins, the cluster's nodes know that before it does, and connect too early. That is no failure to look at.
     const isTooEarly = isRefused && this.#options.self().clusterId === NO_CLUSTER;
     const level = isTooEarly ? "debug" : isRefused ? "warn" : "info";
@@ -202,23 +202,23 @@ export class RpcServer {
     const { clock, handler, logger } = this.#options;
     const caller: Caller = { ...hello, remote: connection.remote };
     const isStream = hello.purpose === "stream";
-    const onHeard = () => {
+    const onContact = () => {
       // ⛔ A visitor of no cluster may have a member's id, and an empty disk in place of the member's. If it counted as
       // the member, that one would seem alive, and nobody would replace it.
       if (hello.clusterId === NO_CLUSTER) return;
-      this.#options.onHeard(hello.nodeId, isStream ? hello.raftAddress : undefined);
+      this.#options.onContact(hello.nodeId, isStream ? hello.raftAddress : undefined);
     };
     const rpc = new RpcConnection(session.connection, reader, {
       clock,
       dispatch: (method, body) => handler(caller, method, body),
       waitingBytesMax: this.#options.waitingBytesMax,
-      onHeard,
+      onContact,
       onClosed: (reason) => {
         this.#open.delete(rpc);
         this.#pending.delete(connection);
         if (this.#streams.get(hello.nodeId)?.rpc === rpc) {
           this.#streams.delete(hello.nodeId);
-          if (!this.#isClosed) this.#options.onCallerGone?.(hello.nodeId);
+          if (!this.#isClosed) this.#options.onCallerDisconnected?.(hello.nodeId);
         }
         logger.log("debug", "A node's connection ended", {
           peer: hello.nodeId,
@@ -237,7 +237,7 @@ export class RpcServer {
     }
     this.#open.set(rpc, hello);
     logger.log("debug", "A node connected", { peer: hello.nodeId, remote: caller.remote });
-    onHeard();
+    onContact();
     rpc.start();
   }
 

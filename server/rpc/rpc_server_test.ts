@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { NO_CLUSTER, RefusalCode } from "./handshake.ts";
+import { NO_CLUSTER, RejectionCode } from "./handshake.ts";
 import { DEAD_AFTER_MS, IDLE_PING_MS } from "./rpc_connection.ts";
 import { FAILURES_LOGGED_MAX, MAX_PENDING_CONNECTIONS, RpcServer } from "./rpc_server.ts";
 import {
@@ -50,7 +50,7 @@ Deno.test("RpcServer accepts a node after its machine's crash, once the old conn
   const first: TestNode = await startNode(world, 1, {
     admit: ({ nodeId, nodeEpoch }) =>
       nodeEpoch !== registered && first.server.hasStreamOf(nodeId, registered)
-        ? { refuse: "runs already", code: RefusalCode.alreadyRunning }
+        ? { refuse: "runs already", code: RejectionCode.alreadyRunning }
         : { ok: true },
   });
   const start = async () => {
@@ -156,7 +156,7 @@ Deno.test("RpcServer logs once that it can't accept nodes", async () => {
     network: { ...world.network(1), listen: () => Promise.resolve(listener) },
     admit: () => ({ ok: true }),
     handler: () => {},
-    onHeard: () => {},
+    onContact: () => {},
   });
   await world.until(() => tries === 20);
   assert.equal(lines.length, 1);
@@ -222,7 +222,7 @@ Deno.test("RpcServer logs once a minute that it has too many connections, also i
   close();
 });
 
-Deno.test("RpcServer delays each connection by its WrongPasswordGuard, and reports wrong passwords", async () => {
+Deno.test("RpcServer delays each connection by its LoginThrottleGuard, and reports wrong passwords", async () => {
   const world = makeSimWorld();
   const first = await startNode(world, 1, {
     admit: () => ({ refuse: "another password", isWrongPassword: true }),

@@ -9,11 +9,11 @@ import {
   PeerUnavailableError,
   RemoteError,
   RpcCode,
-  RpcRefusal,
+  RpcRejection,
 } from "../common/call_errors.ts";
 import { MAX_BODY_BYTES } from "../common/config.ts";
 import { encodeFrame, FrameKind } from "./frame.ts";
-import { encodeHello, HandshakeRefusedError, NO_CLUSTER } from "./handshake.ts";
+import { encodeHello, HandshakeRejectedError, NO_CLUSTER } from "./handshake.ts";
 import { DEAD_AFTER_MS, MAX_CALLS_HANDLED } from "./rpc_connection.ts";
 import {
   makeRealWorld,
@@ -133,9 +133,9 @@ testConnected("RpcServer ends a connection that sends more than its limit", () =
   await assert.rejects(call(1001), ConnectionLostError);
 });
 
-testConnected("RpcRefusal of a handler arrives as RemoteError, thrown or rejected", () => ({
+testConnected("RpcRejection of a handler arrives as RemoteError, thrown or rejected", () => ({
   handler: (_from, method) => {
-    const refusal = new RpcRefusal(20 + method, "not the leader", Uint8Array.of(1, 2, 3));
+    const refusal = new RpcRejection(20 + method, "not the leader", Uint8Array.of(1, 2, 3));
     if (method === 0) throw refusal;
     return Promise.reject(refusal);
   },
@@ -163,13 +163,13 @@ testConnected("RpcServer reports a handler's failure to its node and to the call
 });
 
 testConnected("Peers.call() fails at its deadline, and ignores a late reply", () => {
-  let answerFirst: (() => void) | undefined;
+  let respondFirst: (() => void) | undefined;
   return {
     handler: (_from, method) => {
       if (method === 1) {
-        return new Promise((resolve) => answerFirst = () => resolve(bytesOf("late")));
+        return new Promise((resolve) => respondFirst = () => resolve(bytesOf("late")));
       }
-      answerFirst?.();
+      respondFirst?.();
       return bytesOf("prompt");
     },
   };
@@ -275,16 +275,16 @@ testBoth(
 );
 
 testBoth(
-  "Peers.lastHeardMs() stays recent on an idle connection, on both sides",
+  "Peers.lastContactMs() stays recent on an idle connection, on both sides",
   () => ({}),
   async (world, nodes) => {
     const [node, other] = nodes;
     await world.until(() => node.peers.isConnected(2));
     const connectedMs = world.clock.nowMs();
-    await world.until(() => node.peers.lastHeardMs(2) > connectedMs + 200);
-    await world.until(() => other.peers.lastHeardMs(1) > connectedMs + 200);
-    assert.equal(node.peers.wasHeard(2), true);
-    assert.equal(node.peers.wasHeard(3), false);
+    await world.until(() => node.peers.lastContactMs(2) > connectedMs + 200);
+    await world.until(() => other.peers.lastContactMs(1) > connectedMs + 200);
+    assert.equal(node.peers.hadContact(2), true);
+    assert.equal(node.peers.hadContact(3), false);
   },
 );
 
@@ -335,7 +335,7 @@ testBoth("Peers.callAddress() throws a refusal", () => ({
 }), async (world, [node, other]) => {
   await assert.rejects(
     world.settle(node.peers.callAddress(other.server.address, 1, bytesOf(""), soon)),
-    (error) => error instanceof HandshakeRefusedError && /cluster is full/.test(error.message),
+    (error) => error instanceof HandshakeRejectedError && /cluster is full/.test(error.message),
   );
 });
 
@@ -530,7 +530,7 @@ Deno.test("Peers detect a half-open connection, and reconnect when the network w
   await world.until(() => node.peers.isConnected(2));
   world.simNetwork.partition(["node1"], ["node2"]);
   await world.until(() => !node.peers.isConnected(2));
-  assert.equal(node.peers.wasHeard(2), false);
+  assert.equal(node.peers.hadContact(2), false);
   await world.until(() => other.server.connections === 0);
   world.simNetwork.healAll();
   await world.until(() => node.peers.isConnected(2));
@@ -538,24 +538,24 @@ Deno.test("Peers detect a half-open connection, and reconnect when the network w
   other.close();
 });
 
-Deno.test("Peers.lastHeardMs() counts the connection that the other node has made", async () => {
+Deno.test("Peers.lastContactMs() counts the connection that the other node has made", async () => {
   const world = makeSimWorld();
   const [node, other] = [await startNode(world, 1), await startNode(world, 2)];
   other.peers.setAddress(1, node.server.address);
-  await world.until(() => node.peers.wasHeard(2));
+  await world.until(() => node.peers.hadContact(2));
   assert.equal(node.peers.isConnected(2), false);
   node.close();
   other.close();
 });
 
-Deno.test("Peers.lastHeardMs() ignores a visitor of no cluster that has a member's id", async () => {
+Deno.test("Peers.lastContactMs() ignores a visitor of no cluster that has a member's id", async () => {
   const world = makeSimWorld();
   const node = await startNode(world, 1);
   // An empty disk in place of node 2's: its node asks to join again and again.
   const empty = await startNode(world, 2, { clusterId: NO_CLUSTER });
   const options = { timeoutMs: 1000 };
   await world.settle(empty.peers.callAddress(node.server.address, 1, new Uint8Array(1), options));
-  assert.equal(node.peers.wasHeard(2), false);
+  assert.equal(node.peers.hadContact(2), false);
   for (const { close } of [node, empty]) close();
 });
 

@@ -22,7 +22,7 @@
 import type { Address } from "../../world/mod.ts";
 import { RemoteError, RpcCode } from "../common/call_errors.ts";
 import { REQUEST_TIMEOUT_MS } from "../common/config.ts";
-import { RefusedError } from "../common/errors.ts";
+import { RejectedError } from "../common/errors.ts";
 import { type Codec, json } from "./codecs.ts";
 import type { Peers } from "./peers.ts";
 import type { CallOptions, DispatchResult, Reply } from "./rpc_connection.ts";
@@ -44,7 +44,7 @@ export interface MethodOptions<Request, Response> {
   /** Whether a call may be repeated if its response is lost. Default: false. */
   readonly isIdempotent?: boolean;
   /** ⛔ The visitors that may call it, even without a proof. Default: none. See `dispatcher.ts`. */
-  readonly allowedVisitors?: "all" | "withoutCluster";
+  readonly allowedNonMembers?: "all" | "withoutCluster";
 }
 
 /** A method of a service, with or without a response. */
@@ -54,7 +54,7 @@ export class Method<Request, Response> {
   readonly request: Codec<Request>;
   readonly response: Codec<Response, Reply>;
   readonly isIdempotent: boolean;
-  readonly allowedVisitors: MethodOptions<Request, Response>["allowedVisitors"];
+  readonly allowedNonMembers: MethodOptions<Request, Response>["allowedNonMembers"];
 
   /** @param name `service.method` */
   constructor(readonly name: string, options: MethodOptions<Request, Response>) {
@@ -64,7 +64,7 @@ export class Method<Request, Response> {
     this.request = options.request ?? json();
     this.response = options.response ?? json();
     this.isIdempotent = options.isIdempotent ?? false;
-    this.allowedVisitors = options.allowedVisitors;
+    this.allowedNonMembers = options.allowedNonMembers;
   }
 }
 
@@ -79,7 +79,7 @@ export class RpcMethod<Request, Response> extends Method<Request, Response> {
 
   /**
    * Calls another node. The request is encoded and copied before this returns. Never throws, and rejects as `Peers.call`
-   * does, or with a `RefusedError` if the node doesn't know the method.
+   * does, or with a `RejectedError` if the node doesn't know the method.
    */
   call(
     peers: Pick<Peers, "call">,
@@ -109,7 +109,7 @@ export class RpcMethod<Request, Response> extends Method<Request, Response> {
   /** Adds the method's name to the error of an older node, which knows only the id. */
   readonly #rethrow = (error: unknown): never => {
     if (!(error instanceof RemoteError) || error.code !== RpcCode.unknownMethod) throw error;
-    throw new RefusedError(`RPC ${this.name} failed: ${error.message}`);
+    throw new RejectedError(`RPC ${this.name} failed: ${error.message}`);
   };
 }
 

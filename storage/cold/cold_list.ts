@@ -21,7 +21,7 @@ import {
   coldFileNames,
   type ColdKey,
   type ColdListImage,
-  type ColdPlace,
+  type ColdLocation,
   coldRecordBody,
   coldRecordLength,
   decodeLog,
@@ -45,7 +45,7 @@ export type ColdCursor = (offset: number) => Promise<Uint8Array | null>;
 export class ColdBatch {
   readonly out: ByteWriter = new ByteWriter();
   /** One for each record. */
-  readonly places: ColdPlace[] = [];
+  readonly places: ColdLocation[] = [];
   readonly #list: ColdList;
 
   constructor(list: ColdList) {
@@ -120,7 +120,7 @@ export class ColdList {
   }
 
   /** Reads a log with its extents. @throws {CorruptColdListError | DiskError | LogClosedError} */
-  async load({ lengthBytes, offset }: ColdPlace): Promise<LogImage> {
+  async load({ lengthBytes, offset }: ColdLocation): Promise<LogImage> {
     if (this.#isClosed) throw new LogClosedError("The store is closed.");
     const loading = this.cursor(lengthBytes)(offset);
     this.#loads.add(loading);

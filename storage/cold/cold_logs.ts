@@ -21,7 +21,7 @@ import {
   coldFileGeneration,
   coldFileNames,
   type ColdListImage,
-  type ColdPlace,
+  type ColdLocation,
   coldRecordBody,
   encodeLog,
   type Extent,
@@ -177,7 +177,7 @@ export class ColdLogs implements ColdStorage {
   }
 
   /** Thaws a cold log that is being deleted, so that its space can be freed. Never rejects. */
-  async thawDeleted(log: LogState): Promise<void> {
+  async loadDeletedCold(log: LogState): Promise<void> {
     // ⛔ At once: the next checkpoint may have a new log of this name.
     this.#setLive(log.cold!, false);
     try {
@@ -232,7 +232,7 @@ export class ColdLogs implements ColdStorage {
     }
   }
 
-  #enlist(log: LogState, place: ColdPlace): void {
+  #enlist(log: LogState, place: ColdLocation): void {
     log.cold = place;
     this.#setLive(place, !log.isClosed);
     this.#liveBytes += place.lengthBytes;
@@ -240,7 +240,7 @@ export class ColdLogs implements ColdStorage {
     this.warm.delete(log);
   }
 
-  #setLive({ ordinal }: ColdPlace, isLive: boolean): void {
+  #setLive({ ordinal }: ColdLocation, isLive: boolean): void {
     const bits = this.#bitsOf(ordinal + 1), at = bits.length - 1, bit = 1 << ordinal % 8;
     bits[at] = isLive ? bits[at]! | bit : bits[at]! & ~bit;
   }
@@ -346,10 +346,10 @@ export class ColdLogs implements ColdStorage {
     }
   }
 
-  #makeCold(log: LogState, place: ColdPlace): void {
+  #makeCold(log: LogState, place: ColdLocation): void {
     for (const { file, range, start, usedBytes } of log.extents) {
       // Its frames have overwritten what was stale there, and are synced.
-      file.noteErased(start, start + usedBytes);
+      file.markErased(start, start + usedBytes);
       file.cold.give(start, start + range.length);
     }
     this.#enlist(log, place);
@@ -407,8 +407,8 @@ export class ColdLogs implements ColdStorage {
   async #copyRecords(
     to: ColdList,
     { lost, pause }: { lost: LostSpace | null; pause: () => Promise<void> },
-  ): Promise<Map<LogState, ColdPlace>> {
-    const from = this.#list, cursor = from?.cursor(), places = new Map<LogState, ColdPlace>();
+  ): Promise<Map<LogState, ColdLocation>> {
+    const from = this.#list, cursor = from?.cursor(), places = new Map<LogState, ColdLocation>();
     const logs = [...this.#cold].map((log) => ({ log, offset: log.cold!.offset }));
     let batch = new ColdBatch(to);
     for (const { log, offset } of logs.sort((a, b) => a.offset - b.offset)) {

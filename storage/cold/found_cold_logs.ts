@@ -15,7 +15,7 @@ import {
   coldRecordBody,
   coldRecordOrdinal,
   decodeLogWithoutExtents,
-  type ExtentPlace,
+  type ExtentLocation,
   type FrameKey,
   FreeSpace,
   isLiveRecord,
@@ -89,8 +89,8 @@ export class FoundColdLogs {
   }
 
   /** The space of all cold logs. Adjacent extents are joined. */
-  ranges(): ExtentPlace[] {
-    const ranges: ExtentPlace[] = [];
+  ranges(): ExtentLocation[] {
+    const ranges: ExtentLocation[] = [];
     for (const [fileNumber, space] of this.#taken) {
       for (const { length, start } of space.within(0, Infinity)) {
         ranges.push({ fileNumber, start, sizeBytes: length });

@@ -68,7 +68,7 @@ export class LoadedExtents {
 
   #unload(log: LogState): void {
     this.remove(log);
-    for (const extent of log.extents) this.#store.indexes.noteUnloaded(extent);
+    for (const extent of log.extents) this.#store.indexes.trackUnloaded(extent);
     log.extents = [];
     log.isUnloaded = true;
   }

@@ -31,7 +31,7 @@ const LOST_FILES_ADVICE = "Stop the process, put the files back, and start it ag
  * What to do with a directory that can't be used any more. ⛔ It may be the last copy, so nobody is told to delete or to
  * empty it.
  */
-export function keepAdvice(nodeId?: number): string {
+export function preserveDirectoryAdvice(nodeId?: number): string {
   const remove = nodeId === undefined ? "remove-node" : `remove-node ${nodeId}`;
   return "Move the data directory aside and keep it: walrus dump prints the messages that are left in it. " +
     `If other nodes have the data, remove this node (walrus cli ${remove}) and start it with a new directory and ` +
@@ -102,7 +102,7 @@ export class CorruptJournalError extends CorruptionError {
     super("catalog", position, file, fileOffset);
     this.message =
       `The data directory can't be opened: its journal is corrupt in ${file} at byte ${fileOffset}. ` +
-      `Nothing was changed. ${keepAdvice()} If there are none, a backup may have more.`;
+      `Nothing was changed. ${preserveDirectoryAdvice()} If there are none, a backup may have more.`;
   }
 }
 
@@ -115,7 +115,7 @@ export class CorruptColdListError extends CorruptionError {
   constructor(files: readonly string[], fileOffset: number) {
     super(COLD_LIST_NAME, 0, files[0]!, fileOffset);
     this.message = `The index of sealed logs is corrupt in both ${files.join(" and ")} at byte ` +
-      `${fileOffset}. Nothing was changed. ${keepAdvice()} If there are none, a backup may have more.`;
+      `${fileOffset}. Nothing was changed. ${preserveDirectoryAdvice()} If there are none, a backup may have more.`;
   }
 }
 
@@ -137,7 +137,7 @@ export class MissingFileError extends Error {
       : "";
     super(
       `The data directory can't be opened: ${shown}${more}. Nothing was changed. Bring the files back and start again: ` +
-        `is their disk mounted, and do links to them lead there? Only if they are lost for good: ${keepAdvice()}`,
+        `is their disk mounted, and do links to them lead there? Only if they are lost for good: ${preserveDirectoryAdvice()}`,
     );
   }
 }

@@ -90,7 +90,7 @@ export interface RecordBatch {
 }
 
 /** What the record of a batch says besides it. */
-export interface BatchPlace {
+export interface BatchLocation {
   readonly messages: number;
   readonly timestampMs: number;
   readonly isBlank?: boolean;
@@ -162,7 +162,7 @@ export class RecordBatchBuilder implements RecordBatch {
    * @param batch.isBlank It has no messages, and takes so many offsets. Without bytes it is a gap.
    * @param batch.timestampMs The largest timestamp of the segment up to and including this batch.
    */
-  addBatch(source: Uint8Array, batch: BatchPlace): void {
+  addBatch(source: Uint8Array, batch: BatchLocation): void {
     const at = this.beginBatch(source.length);
     this.#buffer.set(source, at);
     this.endBatch(at + source.length, batch);
@@ -177,7 +177,7 @@ export class RecordBatchBuilder implements RecordBatch {
   }
 
   /** Adds the batch that was written up to `end` in {@link buffer}. */
-  endBatch(end: number, { isBlank, messages, timestampMs }: BatchPlace): void {
+  endBatch(end: number, { isBlank, messages, timestampMs }: BatchLocation): void {
     assertLocal(
       messages > 0 && messages <= BATCH_MESSAGES_MAX,
       "a record has a message, and not too many",
@@ -306,7 +306,7 @@ export class RecordReader {
   }
 
   /** Turns the current batch into a blank, in the bytes. */
-  hideMessages(): void {
+  blankMessages(): void {
     assertLocal(this.isBatch, "the record has messages");
     putU32(this.bytes, this.start - BATCH_PREFIX_BYTES, this.positions + BLANK_BIT);
     this.isBatch = false;

@@ -62,10 +62,10 @@ export interface LocatedFrames {
   readonly fileName: string;
   /** Where the extent begins in the file. */
   readonly start: number;
-  /** A frame that begins at or before `from`, and its place in the extent. All frames end at or before `endPlace`. */
+  /** A frame that begins at or before `from`, and its place in the extent. All frames end at or before `endLocation`. */
   readonly at: { position: number; offset: number; payload: number };
   readonly place: number;
-  readonly endPlace: number;
+  readonly endLocation: number;
   /** What each of the frames must have: see `layout/frame.ts`. */
   readonly logId: number;
   readonly journalEpoch: number;
@@ -105,7 +105,7 @@ export interface Log {
   /** Payload bytes between start and end, for display and limits. */
   readonly payloadBytes: number;
   /** Positions that can't be read because a frame is corrupt. Empty in a healthy log. */
-  readonly damage: readonly DamagedRange[];
+  readonly damage: readonly CorruptRange[];
   /**
    * False if acknowledged records may be missing. That is so after an unclean stop in a mode other than
    * `each` (unless the boot id shows that only the process died), and after damage was found. See
@@ -178,7 +178,7 @@ export interface Log {
 }
 
 /** Positions that can't be read because a frame is corrupt. */
-export interface DamagedRange {
+export interface CorruptRange {
   firstPosition: number;
   /** One past the last. */
   endPosition: number;
@@ -202,7 +202,7 @@ export interface RecoveryReport {
   durationMs: number;
   /** Torn tails that were cut: nothing valid of the log followed. */
   torn: { log: string; position: number; file: string; fileOffset: number }[];
-  damaged: ({ log: string } & DamagedRange)[];
+  damaged: ({ log: string } & CorruptRange)[];
 }
 
 /** Current counters of a store. Cheap to read. */

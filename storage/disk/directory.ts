@@ -26,8 +26,8 @@ import { type DirectoryLock, LOCK_FILE } from "./directory_lock.ts";
 import { diskError, diskErrorFrom } from "./disk_errors.ts";
 import { allocateRange, punchHole } from "./holes.ts";
 import { fileIdOf, NameWatch } from "./name_watch.ts";
-import { acquire, type Descriptors, noteWritten, OpenFile, release } from "./open_file.ts";
-import { forgetCached } from "./page_cache.ts";
+import { acquire, type Descriptors, markWritten, OpenFile, release } from "./open_file.ts";
+import { dropPageCache } from "./page_cache.ts";
 import { SmallFiles, TEMPORARY_SUFFIX } from "./small_files.ts";
 
 const NAME_PATTERN = /^[A-Za-z0-9_-][A-Za-z0-9._-]{0,200}$/;
@@ -93,7 +93,7 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
         lock.mustBeIn(directory);
         this.mustTakeChanges();
       },
-      noteFailure: (error) => this.noteFailure(error),
+      recordFailure: (error) => this.recordFailure(error),
     });
     const restore = () => this.#small.restore();
     this.#watch = options.isReadOnly ? null : new NameWatch(directory, this.#files, restore);
@@ -241,7 +241,7 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
       file.sizeBytes = sizeBytes;
     } catch (error) {
       rollBack(file, formerBytes);
-      throw this.noteFailure(diskErrorFrom(error, "allocate", file.name));
+      throw this.recordFailure(diskErrorFrom(error, "allocate", file.name));
     } finally {
       release([], [file]);
     }
@@ -282,7 +282,7 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
     try {
       for (const write of writes) this.writeHere(write);
     } finally {
-      noteWritten(writes);
+      markWritten(writes);
       release(writes, []);
     }
     await undefined;
@@ -301,7 +301,7 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
       for (const file of files) {
         const { changes, name, syncFd } = file;
         await settle((done) => fs.fdatasync(syncFd!, done)).catch((error) => {
-          throw this.noteFailure(diskErrorFrom(error, "sync", name));
+          throw this.recordFailure(diskErrorFrom(error, "sync", name));
         });
         this.mustTakeChanges();
         file.syncedChanges = Math.max(file.syncedChanges, changes);
@@ -318,7 +318,7 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
       await this.descriptors.acquire([], some);
       try {
         await this.sync(some);
-        await forgetCached(some.map(({ handle }) => handle));
+        await dropPageCache(some.map(({ handle }) => handle));
       } finally {
         release([], some);
       }
@@ -352,7 +352,7 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
       if (target !== undefined) await fs.promises.rm(target, { force: true });
       this.#linkTargets.delete(name);
     } catch (error) {
-      throw this.noteFailure(diskErrorFrom(error, "remove", name));
+      throw this.recordFailure(diskErrorFrom(error, "remove", name));
     }
   }
 
@@ -392,7 +392,7 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
   }
 
   /** Call it with each error of a change, and throw what it returns. */
-  protected noteFailure(error: DiskError): DiskError {
+  protected recordFailure(error: DiskError): DiskError {
     if (error.op === "sync") this.#failedSync ??= error;
     return error;
   }

@@ -437,7 +437,7 @@ Deno.test({
       const program = `
         import * as fs from "node:fs";
         import { SmallFiles } from ${JSON.stringify(import.meta.resolve("./small_files.ts"))};
-        const owner = { mustTakeChanges: () => {}, noteFailure: (error) => error };
+        const owner = { mustTakeChanges: () => {}, recordFailure: (error) => error };
         const files = new SmallFiles(${JSON.stringify(directory)}, owner);
         // Otherwise Deno may open its own descriptor for signals later, and panics if there is none.
         const listener = () => {};
@@ -518,7 +518,7 @@ async function unmount(directory: string): Promise<void> {
   throw new Error(`umount ${directory}: ${last.text}`);
 }
 
-async function hasRoom(directory: string, bytes: number): Promise<boolean> {
+async function hasCapacity(directory: string, bytes: number): Promise<boolean> {
   const { bavail, bsize } = await statfs(directory);
   return bavail * bsize >= bytes;
 }
@@ -567,7 +567,7 @@ testBackends(
           await disk.closeFile(other);
           await disk.remove("other");
           const again = await disk.open("again", { create: true });
-          await whileChildrenStart(() => hasRoom(directory, large.length));
+          await whileChildrenStart(() => hasCapacity(directory, large.length));
           await disk.commit([writeOf(again, 0, large)], [again]);
           const read = readOf(kept, 0, 200_000);
           await disk.read([read]);

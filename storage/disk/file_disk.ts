@@ -15,7 +15,7 @@ import {
 import { settle } from "./calls.ts";
 import { DirectoryDisk } from "./directory.ts";
 import { diskErrorFrom } from "./disk_errors.ts";
-import { noteCommitBegun, noteCommitEnded, release } from "./open_file.ts";
+import { onCommitStarted, onCommitEnded, release } from "./open_file.ts";
 
 /** Number of reads that run at the same time in the thread pool. */
 const READS_AT_ONCE = 8;
@@ -41,7 +41,7 @@ export class FileDisk extends DirectoryDisk implements Disk {
       });
     }
     let isDone = false;
-    noteCommitBegun(syncs);
+    onCommitStarted(syncs);
     try {
       for (const write of writes) this.writeHere(write);
       // Wait for all, even if one fails: no sync may be in flight after the commit.
@@ -50,12 +50,12 @@ export class FileDisk extends DirectoryDisk implements Disk {
       );
       for (const [index, result] of synced.entries()) {
         if (result.status === "rejected") {
-          throw this.noteFailure(diskErrorFrom(result.reason, "sync", syncs[index]!.name));
+          throw this.recordFailure(diskErrorFrom(result.reason, "sync", syncs[index]!.name));
         }
       }
       isDone = true;
     } finally {
-      noteCommitEnded(writes, isDone ? syncs : []);
+      onCommitEnded(writes, isDone ? syncs : []);
       release(writes, syncs);
       this.#committing = false;
     }

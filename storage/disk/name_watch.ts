@@ -14,7 +14,7 @@ import type { FileId, OpenFile } from "./open_file.ts";
 /** Time between two checks, in milliseconds. */
 const LOOK_EVERY_MS = 2000;
 /** Number of files per check. A large store has more; the others follow in the next checks. */
-const FILES_PER_LOOK = 100;
+const FILES_PER_CHECK = 100;
 /** Errors that mean that the name leads nowhere. ESTALE: the server of a network file system has deleted it. */
 const GONE_ERRORS = ["ENOENT", "ENOTDIR", "ESTALE"];
 
@@ -30,22 +30,22 @@ export class NameWatch {
   readonly lost: Promise<DiskError>;
   readonly #directory: string;
   readonly #files: ReadonlySet<OpenFile>;
-  readonly #afterLook: () => Promise<void>;
+  readonly #afterCheck: () => Promise<void>;
   readonly #timer: ReturnType<typeof setInterval>;
   #onLost!: (error: DiskError) => void;
   #looking: Promise<void> | null = null;
   /** Where the next check continues. Idle files take their own turns, so that they don't delay those in use. */
   readonly #next = { used: 0, idle: 0 };
 
-  /** `afterLook` is called after each check that found all files. */
+  /** `afterCheck` is called after each check that found all files. */
   constructor(
     directory: string,
     files: ReadonlySet<OpenFile>,
-    afterLook: () => Promise<void>,
+    afterCheck: () => Promise<void>,
   ) {
     this.#directory = directory;
     this.#files = files;
-    this.#afterLook = afterLook;
+    this.#afterCheck = afterCheck;
     this.lost = new Promise((resolve) => this.#onLost = resolve);
     this.#timer = setInterval(() => {
       this.#looking ??= this.#check().finally(() => this.#looking = null);
@@ -72,13 +72,13 @@ export class NameWatch {
         ),
       );
     }
-    await this.#afterLook();
+    await this.#afterCheck();
   }
 
   #nextFiles(kind: "used" | "idle"): OpenFile[] {
     const files = [...this.#files].filter(({ isIdle }) => isIdle === (kind === "idle"));
     if (this.#next[kind] >= files.length) this.#next[kind] = 0;
-    return files.slice(this.#next[kind], this.#next[kind] += FILES_PER_LOOK);
+    return files.slice(this.#next[kind], this.#next[kind] += FILES_PER_CHECK);
   }
 
   async #isThere({ id, name }: OpenFile): Promise<boolean> {

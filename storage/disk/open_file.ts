@@ -71,22 +71,22 @@ export class OpenFile implements DiskFile {
 }
 
 /** Call it when writes beside commits have ended, well or not. */
-export function noteWritten(writes: readonly DiskWrite[]): void {
+export function markWritten(writes: readonly DiskWrite[]): void {
   for (const { file } of writes) (file as OpenFile).changes++;
 }
 
 /** Call it before a commit's first write. */
-export function noteCommitBegun(syncs: readonly DiskFile[]): void {
+export function onCommitStarted(syncs: readonly DiskFile[]): void {
   for (const file of syncs as readonly OpenFile[]) file.commitChanges = file.changes;
 }
 
 /** Call it when a commit has ended. `synced`: its files, if it has succeeded. */
-export function noteCommitEnded(writes: readonly DiskWrite[], synced: readonly DiskFile[]): void {
+export function onCommitEnded(writes: readonly DiskWrite[], synced: readonly DiskFile[]): void {
   // Its syncs cover its own writes, but none that has ended meanwhile.
   for (const file of synced as readonly OpenFile[]) {
     if (file.commitChanges === file.changes) file.commitChanges = -1;
   }
-  noteWritten(writes);
+  markWritten(writes);
   for (const file of synced as readonly OpenFile[]) {
     if (file.commitChanges === -1) file.syncedChanges = file.changes;
   }

@@ -12,7 +12,7 @@ const POSIX_FADV_DONTNEED = 4;
  * Makes the system forget what it has in memory of open files, except what it still has to write. Does nothing where the C
  * library can't be called. On another thread, since it takes up to a second for a large store.
  */
-export async function forgetCached(descriptors: readonly number[]): Promise<void> {
+export async function dropPageCache(descriptors: readonly number[]): Promise<void> {
   const libc = openLibc({
     posix_fadvise: {
       parameters: ["i32", "i64", "i64", "i32"],

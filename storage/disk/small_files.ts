@@ -21,7 +21,7 @@ export interface SmallFilesOwner {
   /** Throws if another process uses the directory by now, or if a sync has failed. */
   mustTakeChanges(): void;
   /** Is told of every failure. Returns what to throw. */
-  noteFailure(error: DiskError): DiskError;
+  recordFailure(error: DiskError): DiskError;
 }
 
 /** The small files of one directory. */
@@ -105,7 +105,7 @@ export class SmallFiles {
       // If this process has not opened it, it may belong to another one, which has replaced the directory.
       const isOurs = fd !== null;
       if (isOurs) await fs.promises.rm(temporary, { force: true }).catch(() => {});
-      throw this.#owner.noteFailure(diskErrorFrom(error, op, name));
+      throw this.#owner.recordFailure(diskErrorFrom(error, op, name));
     } finally {
       for (const open of [fd, directory]) if (open !== null) closeDescriptor(open);
     }

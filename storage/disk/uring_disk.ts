@@ -36,9 +36,9 @@ import { openDescriptor } from "./calls.ts";
 import { DirectoryDisk, type DirectoryDiskOptions } from "./directory.ts";
 import { diskError } from "./disk_errors.ts";
 import {
-  noteCommitBegun,
-  noteCommitEnded,
-  noteWritten,
+  onCommitStarted,
+  onCommitEnded,
+  markWritten,
   type OpenFile,
   release,
 } from "./open_file.ts";
@@ -55,7 +55,7 @@ const READ_RINGS_MAX = 4;
 /** Reads up to this size are first tried on the main thread, from the page cache. That takes 10 µs at most. */
 const CACHED_READ_BYTES_MAX = 64 * 1024;
 /** The same while nothing else is read: then another thread could do nothing at the same time. Takes 0.2 ms at most. */
-const LONE_READ_BYTES_MAX = 2 * 1024 * 1024;
+const SINGLE_READ_BYTES_MAX = 2 * 1024 * 1024;
 /** The same for the number of reads. */
 const CACHED_READS_MAX = 16;
 /** A commit up to this size goes through the page cache if it does not sync. */
@@ -164,7 +164,7 @@ export class UringDisk extends DirectoryDisk implements Disk {
   }
 
   #commit(writes: readonly DiskWrite[], syncs: readonly DiskFile[]): Promise<void> {
-    noteCommitBegun(syncs);
+    onCommitStarted(syncs);
     if (this.#shortCommits === null || !this.#direct) return this.#commitLong(writes, syncs);
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     const isShort = this.#shortCommits.start(writes, syncs, (outcome) => {
@@ -172,7 +172,7 @@ export class UringDisk extends DirectoryDisk implements Disk {
       this.#release(writes, syncs, outcome === "done");
       if (outcome === "done") return resolve();
       const { op, errno } = outcome;
-      reject(this.noteFailure(diskError(errnoName(errno), op, syncs[0]!.name)));
+      reject(this.recordFailure(diskError(errnoName(errno), op, syncs[0]!.name)));
     });
     return isShort ? promise : this.#commitLong(writes, syncs);
   }
@@ -197,7 +197,7 @@ export class UringDisk extends DirectoryDisk implements Disk {
       await committed.catch(() => {}); // its caller learns of a failure
       await this.#writeCached(later);
     } finally {
-      noteWritten(writes);
+      markWritten(writes);
       release(writes, []);
     }
   }
@@ -260,11 +260,11 @@ export class UringDisk extends DirectoryDisk implements Disk {
     }
     if (failure === null) return;
     const file = failure.op === "write" ? writes[failure.index]!.file : syncs[failure.index]!;
-    throw this.noteFailure(diskError(errnoName(failure.errno), failure.op, file.name));
+    throw this.recordFailure(diskError(errnoName(failure.errno), failure.op, file.name));
   }
 
   #release(writes: readonly DiskWrite[], syncs: readonly DiskFile[], isDone: boolean): void {
-    noteCommitEnded(writes, isDone ? syncs : []);
+    onCommitEnded(writes, isDone ? syncs : []);
     release(writes, syncs);
     this.#committing = null;
   }
@@ -292,7 +292,7 @@ export class UringDisk extends DirectoryDisk implements Disk {
   #maybeReadCached(reads: readonly DiskRead[]): boolean {
     const lengthBytes = lengthOf(reads);
     const isAlone = this.#idleReaders.length === this.#readers;
-    const limitBytes = isAlone ? LONE_READ_BYTES_MAX : CACHED_READ_BYTES_MAX;
+    const limitBytes = isAlone ? SINGLE_READ_BYTES_MAX : CACHED_READ_BYTES_MAX;
     if (reads.length > CACHED_READS_MAX || lengthBytes > limitBytes) return false;
     const job = this.#cachedJob;
     job.clear();

@@ -43,7 +43,7 @@ import {
 import { DURABILITY, ORDINAL, POINT } from "./checkpoint.ts";
 import type { LogPoint } from "./extent.ts";
 import { type DataFields, DataRecords } from "./data_records.ts";
-import { forgetTrimmedDamage, type LogImage, newLogImage, type StoreImage } from "./store_image.ts";
+import { dropTrimmedCorruptRanges, type LogImage, newLogImage, type StoreImage } from "./store_image.ts";
 import type { Durability } from "../common/mod.ts";
 
 /** A change to the set of logs and extents. */
@@ -67,7 +67,7 @@ export type CatalogRecord =
     previousLastControl: number;
   }
   | {
-    kind: "tailCut";
+    kind: "tailTruncated";
     logId: number;
     end: LogPoint;
     extents: number;
@@ -99,7 +99,7 @@ const FIELDS: { readonly [Kind in CatalogRecord["kind"]]: Field<Omit<RecordOf<Ki
     ...{ logId: u32, fileNumber: u32, start: u64, sizeBytes: u64, generation: u32, first: POINT },
     ...{ previousBytes: ORDINAL, previousUsedBytes: u64, previousLastControl: ORDINAL },
   }),
-  tailCut: struct({
+  tailTruncated: struct({
     ...{ logId: u32, end: POINT, extents: u32, sizeBytes: u64, usedBytes: u64 },
     lastControl: ORDINAL,
   }),
@@ -204,10 +204,10 @@ export class CatalogReplay {
       case "extent":
         addExtent(log, record, journalEpoch);
         return;
-      case "tailCut":
+      case "tailTruncated":
         // All records that stay were moved to the log's extents before.
         this.journaled.delete(record.logId);
-        cutTail(log, record);
+        truncateLogTail(log, record);
         return;
       case "headTrimmed":
         trimHead(log, record);
@@ -285,10 +285,10 @@ function addExtent(log: LogImage, record: RecordOf<"extent">, journalEpoch: numb
   if (record.previousBytes === 0) log.extents.pop();
   const { fileNumber, first, generation, sizeBytes, start } = record;
   const place = { fileNumber, start, sizeBytes, journalEpoch, generation, first };
-  log.extents.push({ ...place, usedBytes: 0, lastControl: -1, hasStaleRest: true });
+  log.extents.push({ ...place, usedBytes: 0, lastControl: -1, hasStaleTail: true });
 }
 
-function cutTail(log: LogImage, record: RecordOf<"tailCut">): void {
+function truncateLogTail(log: LogImage, record: RecordOf<"tailTruncated">): void {
   // The checkpoint was written after this cut and a trim behind it, but before the journal had them. So it has both.
   if (record.extents > log.extents.length) return;
   log.extents.length = record.extents;
@@ -298,7 +298,7 @@ function cutTail(log: LogImage, record: RecordOf<"tailCut">): void {
     last.sizeBytes = record.sizeBytes;
     last.usedBytes = record.usedBytes;
     last.lastControl = record.lastControl;
-    last.hasStaleRest = true;
+    last.hasStaleTail = true;
   }
   // Everything before the cut was synced before the cut was written.
   log.known = { ...record.end };
@@ -314,5 +314,5 @@ function trimHead(log: LogImage, record: RecordOf<"headTrimmed">): void {
   log.start = { ...record.start };
   const reach = log.extents[0]?.first ?? record.start;
   if (log.known.position < reach.position) log.known = { ...reach };
-  forgetTrimmedDamage(log);
+  dropTrimmedCorruptRanges(log);
 }

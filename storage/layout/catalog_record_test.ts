@@ -28,7 +28,7 @@ const RECORDS: CatalogRecord[] = [
     previousLastControl: -1,
   },
   {
-    kind: "tailCut",
+    kind: "tailTruncated",
     logId: 18,
     end: POINT,
     extents: 2,

@@ -53,7 +53,7 @@ import { type Crc32c, type Durability, ForeignDirectoryError } from "../common/m
 import type { LogPoint } from "./extent.ts";
 import type {
   ColdListImage,
-  DamageImage,
+  CorruptRangeImage,
   ExtentImage,
   LogImage,
   StoreImage,
@@ -91,22 +91,22 @@ const HEAD = struct<Omit<StoreImage, "coldList" | "logs">>({
   ...{ sequence: u64, storeId: string, salt: u32, journalEpoch: u32, nextGeneration: u32 },
   ...{ nextLogId: u32, isClean: bool, bootId: string, durability: DURABILITY },
 });
-const EXTENT_PLACE = struct<Omit<ExtentImage, "closed" | "hasStaleRest">>({
+const EXTENT_LOCATION = struct<Omit<ExtentImage, "closed" | "hasStaleTail">>({
   ...{ fileNumber: u32, start: u64, sizeBytes: u64, journalEpoch: u32, generation: u32 },
   ...{ first: POINT, usedBytes: u64, lastControl: ORDINAL },
 });
 const EXTENT: Field<ExtentImage> = {
   write(out, extent) {
-    EXTENT_PLACE.write(out, extent);
-    out.bool(extent.hasStaleRest === true);
+    EXTENT_LOCATION.write(out, extent);
+    out.bool(extent.hasStaleTail === true);
   },
   read(from) {
-    const extent: ExtentImage = EXTENT_PLACE.read(from);
-    if (from.bool()) extent.hasStaleRest = true;
+    const extent: ExtentImage = EXTENT_LOCATION.read(from);
+    if (from.bool()) extent.hasStaleTail = true;
     return extent;
   },
 };
-const DAMAGE = struct<DamageImage>({ fileNumber: u32, fileOffset: u64, first: POINT, next: POINT });
+const DAMAGE = struct<CorruptRangeImage>({ fileNumber: u32, fileOffset: u64, first: POINT, next: POINT });
 const LOG_HEAD = {
   ...{ id: u32, name: string, durability: orNull(DURABILITY), isUncertain: bool },
   ...{ start: POINT, known: POINT },
@@ -159,7 +159,7 @@ export function encodeLog(out: ByteWriter, log: LogImage): void {
     out.u32(extent.fileNumber).u64(extent.start).u64(extent.sizeBytes);
     out.u32(extent.journalEpoch).u32(extent.generation);
     writePoint(out, extent.first);
-    out.u64(extent.usedBytes).u64(extent.lastControl + 1).bool(extent.hasStaleRest ?? false);
+    out.u64(extent.usedBytes).u64(extent.lastControl + 1).bool(extent.hasStaleTail ?? false);
   }
   out.u32(damage.length);
   for (const range of damage) DAMAGE.write(out, range);

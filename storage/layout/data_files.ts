@@ -87,7 +87,7 @@ export class DataFile {
     return Math.max(0, (this.disk?.sizeBytes ?? 0) - FILE_FOOTER_BYTES);
   }
   /** Call it before and after a write. */
-  noteWrite(): void {
+  recordWrite(): void {
     this.isDirty = true;
     this.writes++;
   }
@@ -102,7 +102,7 @@ export class DataFile {
   }
 
   /** `[start, end)` has only zeroes now. */
-  noteErased(start: number, end: number): void {
+  markErased(start: number, end: number): void {
     this.stale.claim(start, end);
     this.erasing.claim(start, end);
   }
@@ -517,10 +517,10 @@ export class DataFiles {
    * Whether any log finds so many bytes. Short gaps don't count: each file ends with one, and large logs can't use them. Mostly
    * the newest two files tell, and there may be hundreds.
    */
-  hasRoomFor(bytes: number): boolean {
-    const roomIn = (back: number) =>
+  hasCapacityFor(bytes: number): boolean {
+    const capacityIn = (back: number) =>
       this.#byNumber.get(this.#nextNumber - back)?.free.longBytes ?? 0;
-    return roomIn(1) + roomIn(2) >= bytes || this.#longBytes >= bytes;
+    return capacityIn(1) + capacityIn(2) >= bytes || this.#longBytes >= bytes;
   }
 
   get #longBytes(): number {
@@ -553,7 +553,7 @@ export class DataFiles {
 
   #add(file: DataFile): void {
     this.#byNumber.set(file.number, file);
-    file.free.onGive = file.holes.onGive = () => this.#noteSpace(file);
+    file.free.onFree = file.holes.onFree = () => this.#noteSpace(file);
     this.#noteSpace(file);
     this.#totalBytes += file.sizeBytes;
     this.#nextNumber = Math.max(this.#nextNumber, file.number + 1);

@@ -38,10 +38,10 @@ Deno.test("DataFiles doesn't take the short gaps of many files for room", async 
   await files.allowChanges(disk, "00000000-0000-4000-8000-000000000000");
   for (let index = 0; index < 20; index++) await files.takeOrGrow(extentBytes);
   assert(files.freeBytes > extentBytes);
-  assert(!files.hasRoomFor(extentBytes));
+  assert(!files.hasCapacityFor(extentBytes));
 
   await files.grow(extentBytes);
-  assert(files.hasRoomFor(extentBytes));
+  assert(files.hasCapacityFor(extentBytes));
   assert.deepEqual(files.takeUnused(), [], "the only file with room stays");
 });
 

@@ -72,7 +72,7 @@ export class FrameIndex {
   }
 
   /** The place of the last frame that was added; 0, the extent's beginning, if there is none. */
-  get lastPlace(): number {
+  get lastFrameLocation(): number {
     return this.size === 0 ? 0 : this.#value(this.size - 1, Field.Place);
   }
 
@@ -174,13 +174,13 @@ export class Extent implements ExtentFields {
   }
 
   /** See `ExtentImage`. */
-  get hasStaleRest(): boolean {
+  get hasStaleTail(): boolean {
     const { start } = this;
     return this.file.mayBeStale(start + this.usedBytes, start + alignExtent(this.sizeBytes));
   }
 
   /** Notes that the space behind its frames may hold deleted data. */
-  markRestStale(): void {
+  markTailStale(): void {
     this.file.stale.add(this.start + this.usedBytes, this.start + alignExtent(this.sizeBytes));
   }
 

@@ -28,7 +28,7 @@ interface CursorOptions {
   /** Where the first frame starts in the extent. */
   place: number;
   /** All frames end at or before this place. */
-  endPlace: number;
+  endLocation: number;
   /** Bytes to load at a time. */
   windowBytes: number;
   /** Memory to load into, if it is large enough. */
@@ -42,7 +42,7 @@ export function cursorOver(
   options: Pick<CursorOptions, "at" | "logId" | "place" | "windowBytes">,
 ): ExtentCursor {
   const extent = new Extent({ ...image, file: store.files.get(image.fileNumber) });
-  return new ExtentCursor(extent, store, { ...options, endPlace: image.sizeBytes });
+  return new ExtentCursor(extent, store, { ...options, endLocation: image.sizeBytes });
 }
 
 const ENDLESS: Readonly<LogPoint> = { position: Infinity, offset: Infinity, payload: Infinity };
@@ -53,12 +53,12 @@ export class ExtentCursor {
   readonly reach: Readonly<LogPoint>;
   readonly at: LogPoint;
   place: number;
-  readonly endPlace: number;
+  readonly endLocation: number;
   readonly #source: FrameSource;
   readonly #logId: number;
   readonly #given: Uint8Array | undefined;
   #windowBytes: number;
-  #windowPlace = 0;
+  #windowLocation = 0;
   #window: Uint8Array = new Uint8Array(0);
   #scanner: FrameScanner | null = null;
 
@@ -69,7 +69,7 @@ export class ExtentCursor {
     this.at = { position: 0, offset: 0, payload: 0 };
     copyPoint(this.at, options.at);
     this.place = options.place;
-    this.endPlace = options.endPlace;
+    this.endLocation = options.endLocation;
     this.#logId = options.logId;
     this.#windowBytes = options.windowBytes;
     this.#given = options.window;
@@ -96,26 +96,26 @@ export class ExtentCursor {
 
   /** The frame's packed records: a view of the window. */
   body(): Uint8Array {
-    const start = this.place - this.#windowPlace + FRAME_HEADER_BYTES;
+    const start = this.place - this.#windowLocation + FRAME_HEADER_BYTES;
     return this.#window.subarray(start, start + this.header.bodyBytes);
   }
 
   /** The loaded part of `[from, to)` in the extent: a view of the window. */
   loaded(from: number, to: number): Uint8Array {
-    const start = Math.max(0, from - this.#windowPlace);
-    return this.#window.subarray(start, Math.max(start, to - this.#windowPlace));
+    const start = Math.max(0, from - this.#windowLocation);
+    return this.#window.subarray(start, Math.max(start, to - this.#windowLocation));
   }
 
   /** Whether the frame at the cursor, just judged, has whole records, and as many as its header says. */
-  bodyIsWhole(): boolean {
-    return this.#scanner!.bodyIsWhole(this.place - this.#windowPlace);
+  isBodyComplete(): boolean {
+    return this.#scanner!.isBodyComplete(this.place - this.#windowLocation);
   }
 
   /** Judges the frame at the cursor. `null`: more must be loaded first. */
   tryJudge(): Exclude<FrameVerdict, "short"> | null {
     if (this.#scanner === null) return null;
     const { at, place } = this;
-    const verdict = this.#scanner.judge(place - this.#windowPlace, this.endPlace - place);
+    const verdict = this.#scanner.judge(place - this.#windowLocation, this.endLocation - place);
     if (verdict === "short") return null;
     const { firstPosition, firstOffset } = this.header;
     const isNext = firstPosition === at.position && firstOffset === at.offset;
@@ -145,11 +145,11 @@ export class ExtentCursor {
   }
 
   /** Moves to the next valid frame, or to the extent's end. Returns the point at which the log continues. */
-  async skipDamage(): Promise<LogPoint> {
+  async skipCorruptRange(): Promise<LogPoint> {
     const found = await this.findAfter();
     const isInside = found !== null && found.first.position < this.reach.position;
     copyPoint(this.at, isInside ? found.first : this.reach);
-    this.place = isInside ? found.place : this.endPlace;
+    this.place = isInside ? found.place : this.endLocation;
     return this.at;
   }
 
@@ -160,7 +160,7 @@ export class ExtentCursor {
   async findAfter(): Promise<
     { place: number; first: LogPoint; syncedPosition: number } | null
   > {
-    await this.#load(this.endPlace - this.place);
+    await this.#load(this.endLocation - this.place);
     const scanner = this.#scanner!;
     const { position } = this.at;
     let found: { place: number; first: LogPoint; syncedPosition: number } | null = null;
@@ -181,7 +181,7 @@ export class ExtentCursor {
 
   /** Whether the next `bytes` bytes from the cursor on have anything but zeroes. */
   async hasMoreWithin(bytes: number): Promise<boolean> {
-    if (this.#here() < Math.min(bytes, this.endPlace - this.place)) await this.#load(bytes);
+    if (this.#here() < Math.min(bytes, this.endLocation - this.place)) await this.#load(bytes);
     return this.loaded(this.place, this.place + bytes).some((byte) => byte !== 0);
   }
 
@@ -193,13 +193,13 @@ export class ExtentCursor {
   }
 
   #here(): number {
-    return this.#windowPlace + this.#window.length - this.place;
+    return this.#windowLocation + this.#window.length - this.place;
   }
 
   /** Loads a window that begins at the cursor. */
   async #load(bytes: number): Promise<void> {
     const { file, start } = this.extent;
-    const length = Math.max(0, Math.min(bytes, this.endPlace - this.place));
+    const length = Math.max(0, Math.min(bytes, this.endLocation - this.place));
     const given = this.#given;
     let window = given !== undefined && length <= given.length
       ? given.subarray(0, length)
@@ -214,7 +214,7 @@ export class ExtentCursor {
       window = window.subarray(0, read.got);
     }
     this.#window = window;
-    this.#windowPlace = this.place;
+    this.#windowLocation = this.place;
     const { journalEpoch, generation } = this.extent;
     this.#scanner = new FrameScanner(
       window,

@@ -27,7 +27,7 @@ export class FrameIndexes {
   }
 
   /** Call it when an index was used or has grown. May drop those of other extents: the next read scans them again. */
-  noteUse(extent: Extent): void {
+  markUsed(extent: Extent): void {
     this.#forget(extent);
     const { size = 0 } = extent.index ?? {};
     if (size === 0) return;
@@ -43,7 +43,7 @@ export class FrameIndexes {
   }
 
   /** Keeps an extent that its cold log drops, while it has an index. Otherwise the log's next read would scan it again. */
-  noteUnloaded(extent: Extent): void {
+  trackUnloaded(extent: Extent): void {
     if (this.#extents.has(extent)) this.#unloaded.set(keyOf(extent), extent);
   }
 

@@ -18,23 +18,23 @@ Deno.test("FrameIndexes drops the indexes that were not used for the longest tim
   const indexes = new FrameIndexes({ indexPointsMax: 10 + 3 * EXTENT_POINTS });
   const extents = [4, 3, 3].map(extentWith);
   const kept = () => extents.map(({ index }) => index !== null);
-  for (const extent of extents) indexes.noteUse(extent);
-  indexes.noteUse(extents[0]!);
+  for (const extent of extents) indexes.markUsed(extent);
+  indexes.markUsed(extents[0]!);
   assert.deepEqual(kept(), [true, true, true]);
   extents[2]!.index!.add({ ...FIRST, position: 9 }, 9);
-  indexes.noteUse(extents[2]!);
+  indexes.markUsed(extents[2]!);
   assert.deepEqual(kept(), [true, false, true]);
   // One that is larger than the limit stays while it is in use.
   extents.push(extentWith(50));
-  indexes.noteUse(extents[3]!);
+  indexes.markUsed(extents[3]!);
   assert.deepEqual(kept(), [false, false, false, true]);
-  indexes.noteUse(extentWith(1));
+  indexes.markUsed(extentWith(1));
   assert.deepEqual(kept(), [false, false, false, false]);
 });
 
 Deno.test("FrameIndexes keeps fewer extents if they are small, since each one takes memory", () => {
   const indexes = new FrameIndexes({ indexPointsMax: 1000 });
   const extents = Array.from({ length: 1000 }, () => extentWith(1));
-  for (const extent of extents) indexes.noteUse(extent);
+  for (const extent of extents) indexes.markUsed(extent);
   assert.equal(extents.filter(({ index }) => index !== null).length, 76);
 });

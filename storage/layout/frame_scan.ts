@@ -76,7 +76,7 @@ export class FrameScanner {
   }
 
   /** Whether the frame at `at`, just judged, has whole records, and as many as its header says. */
-  bodyIsWhole(at: number): boolean {
+  isBodyComplete(at: number): boolean {
     const start = at + FRAME_HEADER_BYTES;
     const body = this.#buffer.bytes.subarray(start, start + this.header.bodyBytes);
     const counted = countRecords(body);

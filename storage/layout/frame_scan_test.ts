@@ -36,7 +36,7 @@ Deno.test("FrameScanner reads back what sealFrame wrote", () => {
     assert.equal(scanner.judge(0, bytes.length), "frame");
     assert.equal(scanner.header.firstPosition, position);
     assert.equal(scanner.header.bodyBytes, payload.length + 4);
-    assert(scanner.bodyIsWhole(0));
+    assert(scanner.isBodyComplete(0));
     assert.equal(scanner.endOf(0), bytes.length);
   }));
 });

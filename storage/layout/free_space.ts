@@ -15,7 +15,7 @@ export interface Span {
 /** The free ranges of a file. It also serves as the set of a file's holes, and of its stale ranges. */
 export class FreeSpace {
   /** Called whenever a range was added. */
-  onGive: (() => void) | null = null;
+  onFree: (() => void) | null = null;
   #starts: number[] = [];
   #ends: number[] = [];
   readonly #longBytesMin: number;
@@ -108,7 +108,7 @@ export class FreeSpace {
     this.#longBytes += this.#ifLong(to - from) - this.#ifLong(start - from) -
       this.#ifLong(to - end);
     this.#longestAtMost = Math.max(this.#longestAtMost, to - from);
-    this.onGive?.();
+    this.onFree?.();
   }
 
   /** Adds `[start, end)`. Any part of it may be in the set already. */

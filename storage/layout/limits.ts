@@ -20,7 +20,7 @@ export interface StorageLimits {
    */
   fileSpareBytes: number;
   /** Erasure keeps about so much freed space allocated, for the next extents. It returns the rest to the file system. */
-  freeBytesKept: number;
+  freeBytesRetained: number;
   /** Size of a log's first extent. Each further one is as large as all before it together. */
   extentBytesMin: number;
   extentBytesMax: number;
@@ -30,8 +30,8 @@ export interface StorageLimits {
   frameBytesTarget: number;
   /** A log with this much to write in a cycle writes to its extents; less goes to the journal. 0: always extents. */
   extentWriteBytesMin: number;
-  /** So does a log that has written this much in cycles of its own (`storage/writing/lone_writes.ts`). */
-  loneLogBytesMin: number;
+  /** So does a log that has written this much in cycles of its own (`storage/writing/single_log_writes.ts`). */
+  singleLogBytesMin: number;
   /** After a read of its log, so many such writes go through the page cache. A consumer that keeps up reads again sooner. */
   cachedWritesAfterRead: number;
   /**
@@ -61,7 +61,7 @@ export interface StorageLimits {
   /** Size of a staging buffer. */
   chunkBytes: number;
   /** Number of staging buffers that are kept for later cycles. */
-  chunksKept: number;
+  chunksPooled: number;
   /** One index point per this many bytes of frames. */
   indexStrideBytes: number;
   /** So many index points of all extents together stay in memory. A point takes 35 bytes, an extent as much as 12 more. */
@@ -95,13 +95,13 @@ export const DEFAULT_LIMITS: StorageLimits = {
   fileBytesMax: 1024 * MIB,
   fileShare: 32,
   fileSpareBytes: 4 * MIB,
-  freeBytesKept: 40 * MIB,
+  freeBytesRetained: 40 * MIB,
   extentBytesMin: 4 * KIB,
   extentBytesMax: 10 * MIB,
   journalExtentBytesMin: 64 * KIB,
   frameBytesTarget: 256 * KIB,
   extentWriteBytesMin: 512 * KIB,
-  loneLogBytesMin: 64 * KIB,
+  singleLogBytesMin: 64 * KIB,
   cachedWritesAfterRead: 256,
   busyLogBytesMin: 128 * KIB,
   busyLogCyclesMin: 4,
@@ -114,7 +114,7 @@ export const DEFAULT_LIMITS: StorageLimits = {
   cycleLogsMin: 2000,
   delayedCycleBytesMin: 192 * KIB,
   chunkBytes: 4 * MIB,
-  chunksKept: 18,
+  chunksPooled: 18,
   indexStrideBytes: 64 * KIB,
   indexPointsMax: 512 * 1024,
   checkpointEveryBytes: 256 * MIB,

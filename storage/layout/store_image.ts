@@ -24,16 +24,16 @@ export interface ExtentImage {
   usedBytes: number;
   lastControl: number;
   /** The space behind its frames may hold deleted data of an earlier owner. Default: false. */
-  hasStaleRest?: boolean;
+  hasStaleTail?: boolean;
   /** Only during replay: the last two values when the log moved on to its next extent. */
   closed?: { usedBytes: number; lastControl: number };
 }
 
 /** The space of an extent. */
-export type ExtentPlace = Pick<ExtentImage, "fileNumber" | "start" | "sizeBytes">;
+export type ExtentLocation = Pick<ExtentImage, "fileNumber" | "start" | "sizeBytes">;
 
 /** Where a log's record is in the cold list. */
-export interface ColdPlace {
+export interface ColdLocation {
   /** The number of records before it. */
   readonly ordinal: number;
   readonly offset: number;
@@ -56,7 +56,7 @@ export function isLiveRecord({ live }: ColdListImage, ordinal: number): boolean 
 }
 
 /** A range that can't be read, in a checkpoint. */
-export interface DamageImage {
+export interface CorruptRangeImage {
   fileNumber: number;
   /** The bad frame's place in its file. */
   fileOffset: number;
@@ -77,9 +77,9 @@ export interface LogImage {
   /** How far the log is known to be durable. This point is in the last extent that begins at or before it. */
   known: LogPoint;
   extents: ExtentImage[];
-  damage: DamageImage[];
+  damage: CorruptRangeImage[];
   /** Set if the cold list has this image. Then `extents` may be empty although the log has some. */
-  cold?: ColdPlace;
+  cold?: ColdLocation;
 }
 
 /** Everything about a store, except its frames. */
@@ -104,7 +104,7 @@ export interface StoreImage {
 }
 
 /** Removes damage in records that were trimmed. */
-export function forgetTrimmedDamage(log: LogImage): void {
+export function dropTrimmedCorruptRanges(log: LogImage): void {
   log.damage = log.damage.filter(({ next }) => next.position > log.start.position);
 }
 
@@ -112,7 +112,7 @@ export function forgetTrimmedDamage(log: LogImage): void {
 export function copyLogImage(log: LogImage): LogImage {
   const extents = log.extents.map((extent) => {
     const { fileNumber, start, sizeBytes, journalEpoch, generation, first } = extent;
-    const { usedBytes, lastControl, hasStaleRest = false } = extent;
+    const { usedBytes, lastControl, hasStaleTail = false } = extent;
     return {
       fileNumber,
       start,
@@ -122,7 +122,7 @@ export function copyLogImage(log: LogImage): LogImage {
       first,
       usedBytes,
       lastControl,
-      hasStaleRest,
+      hasStaleTail,
     };
   });
   return { ...log, known: { ...log.known }, extents };

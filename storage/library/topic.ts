@@ -91,13 +91,13 @@ export class Topic {
   /** Resolves with the offset of the entry that comes next. */
   async next(): Promise<number> {
     await this.#findNext();
-    this.#undoRefused();
+    this.#undoRejected();
     return this.#next;
   }
 
   /** Resolves with the offset of the first entry. */
   async append(batch: RecordBatch): Promise<number> {
-    this.#undoRefused();
+    this.#undoRejected();
     const { endOffset } = this.log;
     const { entryCount } = batch;
     await this.log.append(batch);
@@ -160,7 +160,7 @@ export class Topic {
         ? await this.#takeOne(from, checkpoint)
         : await this.readFrom(from, maxBytes);
       // A refused move may have set the position back while this read waited for the disk.
-      this.#undoRefused();
+      this.#undoRejected();
     } while (this.#next !== from);
     if (!checkpoint || entries.length === 0) return { entries, moved: null };
     this.#next = from + entries.length;
@@ -207,7 +207,7 @@ export class Topic {
     try {
       await this.log.append(batchOf(new ByteWriter(8).u64(offset).view, "control"));
     } catch (error) {
-      this.#undoRefused();
+      this.#undoRejected();
       throw error;
     }
     this.#moves.shift();
@@ -219,7 +219,7 @@ export class Topic {
    * of a refused move learns of it later than others may read or append. But the log's end shows it at once, if this is
    * called before each append: a refused record's position is at or after the end.
    */
-  #undoRefused(): void {
+  #undoRejected(): void {
     const { endPosition } = this.log;
     for (let last; (last = this.#moves.at(-1)) && last.position >= endPosition;) {
       this.#next = last.before;

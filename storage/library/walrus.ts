@@ -4,7 +4,7 @@
  * @module
  */
 
-import { type Disk, untilLeft } from "../../world/mod.ts";
+import { type Disk, untilReturned } from "../../world/mod.ts";
 import { bootId, ConsoleLogger, RealClock, RealRandom, stderrSink } from "../../world/real/mod.ts";
 import {
   DiskFullError,
@@ -337,7 +337,7 @@ export class Walrus implements AsyncDisposable {
     topic: string,
     { from, signal }: { from?: number; signal?: AbortSignal } = {},
   ): AsyncGenerator<TopicEntry, void, undefined> {
-    return untilLeft((ending) => {
+    return untilReturned((ending) => {
       const signals = [ending.signal, ...signal ? [signal] : []];
       return this.#follow(topic, { from, signal: AbortSignal.any(signals) });
     });

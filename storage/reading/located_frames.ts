@@ -51,7 +51,7 @@ export async function* readFrames(
 }
 
 function cursorAt(frames: LocatedFrames, parts: FrameReaderParts): ExtentCursor {
-  const { at, endPlace, fileName: name, logId, place, salt } = frames, { window } = parts;
+  const { at, endLocation, fileName: name, logId, place, salt } = frames, { window } = parts;
   let last: { fileOffset: number; bytes: Uint8Array } = { fileOffset: 0, bytes: new Uint8Array(0) };
   const read = async (reads: readonly DiskRead[]) => {
     for (const read of reads) {
@@ -69,10 +69,10 @@ function cursorAt(frames: LocatedFrames, parts: FrameReaderParts): ExtentCursor 
   };
   const extent = new Extent({
     ...{ ...frames, file: new DataFile(0, { name, handle: -1, sizeBytes: 0 }), first: at },
-    ...{ sizeBytes: endPlace, usedBytes: endPlace, lastControl: -1 },
+    ...{ sizeBytes: endLocation, usedBytes: endLocation, lastControl: -1 },
   });
   return new ExtentCursor(extent, { disk: { read }, key: { crc: parts.crc32c, salt } }, {
-    ...{ logId, at, place, endPlace, window },
+    ...{ logId, at, place, endLocation, window },
     windowBytes: Math.max(window.length, FRAME_HEADER_BYTES),
   });
 }

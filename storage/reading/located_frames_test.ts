@@ -19,7 +19,7 @@ async function bytesAt({ random, store }: SimulatedStore, frames: LocatedFrames)
   for await (const { bytes } of readFrames(frames, { crc32c, readFile, window })) {
     parts.push(bytes.slice());
   }
-  assert.ok(readBytes <= frames.endPlace - frames.place, "no byte is read twice");
+  assert.ok(readBytes <= frames.endLocation - frames.place, "no byte is read twice");
   return concatBytes(parts);
 }
 
@@ -54,7 +54,7 @@ Deno.test("readFrames() returns what Log.read() does, from any position to any o
 Deno.test("readFrames() fails for a damaged frame", async () => {
   const site = await simulatedStore(), { clock, drive } = site;
   const frames = (await clock.settle((await filled(site, "log")).locate(0, 100)))!;
-  drive.flipBit(frames.fileName, frames.start + frames.endPlace - 20, 0);
+  drive.flipBit(frames.fileName, frames.start + frames.endLocation - 20, 0);
   await assert.rejects(clock.settle(bytesAt(site, frames)), UnreadableFramesError);
 });
 
@@ -64,6 +64,6 @@ Deno.test("readFrames() fails when another log has got the space, with the same 
   await clock.settle(store.delete("first"));
   const other = (await clock.settle((await filled(site, "second")).locate(0, 1)))!;
   // Wherever the store has put it: these are the bytes that a late read could meet.
-  const { endPlace, fileName, start } = other, late = { ...frames, endPlace, fileName, start };
+  const { endLocation, fileName, start } = other, late = { ...frames, endLocation, fileName, start };
   await assert.rejects(clock.settle(bytesAt(site, late)), UnreadableFramesError);
 });

@@ -54,7 +54,7 @@ export class LogReader {
   readonly #toWalk: (() => void)[] = [];
   /** Treats what the device can't read as corrupt. Made for the first read that asks for that. */
   #salvage: LogReader | null = null;
-  #underWay = 0;
+  #inFlightCount = 0;
   #isClosed = false;
   #onIdle = () => {};
 
@@ -66,7 +66,7 @@ export class LogReader {
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#salvage?.close();
-    if (this.#underWay > 0) await new Promise<void>((resolve) => this.#onIdle = resolve);
+    if (this.#inFlightCount > 0) await new Promise<void>((resolve) => this.#onIdle = resolve);
   }
 
   /** See `Log.read`. */
@@ -110,15 +110,15 @@ export class LogReader {
       const extent = log.extents[log.extentAt(from)];
       if (from >= log.extentsWritten.position || extent === undefined) return null;
       // From its beginning on it needs no index, for which it may have to be read.
-      const { at, endPlace, place, reach } = from === extent.first.position
+      const { at, endLocation, place, reach } = from === extent.first.position
         ? this.#cursor(log, { extent, point: null, moreBytes: 0 })
         : await this.#cursorAt(log, from);
       const written = Math.min(reach.position, log.extentsWritten.position);
       const end = Math.min(to, written), { generation, journalEpoch, start } = extent;
       if (end <= from) throw new StaleRead();
       return {
-        ...{ from, to: end, fileName: extent.file.name, start, at, place, endPlace },
-        lengthBytes: (endPlace - place) * (end - from) / (written - at.position),
+        ...{ from, to: end, fileName: extent.file.name, start, at, place, endLocation },
+        lengthBytes: (endLocation - place) * (end - from) / (written - at.position),
         ...{ logId: log.id, journalEpoch, generation, salt: this.#store.key.salt },
       };
     });
@@ -184,7 +184,7 @@ export class LogReader {
       }
       await walk;
     }
-    this.#store.indexes.noteUse(extent);
+    this.#store.indexes.markUsed(extent);
     return extent.index;
   }
 
@@ -194,7 +194,7 @@ export class LogReader {
     attempt: () => Promise<T>,
   ): Promise<T> {
     if (this.#isClosed) throw new LogClosedError("The store is closed.");
-    this.#underWay++;
+    this.#inFlightCount++;
     log.users++;
     try {
       const loading = log.isClosed ? undefined : this.#store.loadExtents(log);
@@ -210,7 +210,7 @@ export class LogReader {
       }
     } finally {
       log.users--;
-      if (--this.#underWay === 0) this.#onIdle();
+      if (--this.#inFlightCount === 0) this.#onIdle();
     }
     assert(false, `log ${log.name} holds the records between its start and its end`);
   }
@@ -247,7 +247,7 @@ export class LogReader {
       }
       if (verdict !== "frame") {
         if (hasRecords) break;
-        await this.#passDamage(log, cursor, wanted);
+        await this.#passCorruptRange(log, cursor, wanted);
         continue;
       }
       const { at, header } = cursor;
@@ -279,7 +279,7 @@ export class LogReader {
       const verdict = cursor.tryJudge() ?? await cursor.judge();
       this.#checkStale(log, extent, position);
       if (verdict !== "frame") {
-        await this.#passDamage(log, cursor, { measure: "position", at: position });
+        await this.#passCorruptRange(log, cursor, { measure: "position", at: position });
         continue;
       }
       if (cursor.at.position + cursor.header.count <= position) {
@@ -347,7 +347,7 @@ export class LogReader {
       reach: log.extentEnd(log.extents.indexOf(extent)),
       at: point ?? extent.first,
       place: point?.place ?? 0,
-      endPlace: extent.usedBytes,
+      endLocation: extent.usedBytes,
       windowBytes: indexStrideBytes + moreBytes,
       window,
     });
@@ -366,24 +366,24 @@ export class LogReader {
   }
 
   /** Skips damage on the way to the wanted record. @throws {CorruptionError} if the record itself is lost. */
-  async #passDamage(log: LogState, cursor: ExtentCursor, wanted: Wanted): Promise<void> {
-    const error = await this.#damageAt(log, cursor);
+  async #passCorruptRange(log: LogState, cursor: ExtentCursor, wanted: Wanted): Promise<void> {
+    const error = await this.#corruptRangeAt(log, cursor);
     if (cursor.at[wanted.measure] > wanted.at) throw error;
   }
 
   /** Notes that the frame at the cursor is corrupt, and moves to where the log continues. Returns the error. */
-  async #damageAt(log: LogState, cursor: ExtentCursor): Promise<CorruptionError> {
+  async #corruptRangeAt(log: LogState, cursor: ExtentCursor): Promise<CorruptionError> {
     const { extent } = cursor;
     const first = { ...cursor.at };
     const fileOffset = extent.start + cursor.place;
     this.#checkCut(log, extent, first.position);
-    const next = await cursor.skipDamage();
+    const next = await cursor.skipCorruptRange();
     this.#checkStale(log, extent, null);
     this.#checkCut(log, extent, first.position);
     // ⛔ C4. Its record doesn't have the damage.
     if (log.cold !== null) this.#store.thaw(log);
-    log.addDamage({ fileNumber: extent.file.number, fileOffset, first, next: { ...next } });
-    if (extent.index !== null && cursor.place < cursor.endPlace) {
+    log.addCorruptRange({ fileNumber: extent.file.number, fileOffset, first, next: { ...next } });
+    if (extent.index !== null && cursor.place < cursor.endLocation) {
       if (extent.index === FrameIndex.NO_POINTS) extent.index = new FrameIndex();
       extent.index.insert(cursor.at, cursor.place);
     }
@@ -408,9 +408,9 @@ export class LogReader {
     // ⛔ The next extent may begin after frames that have a place in this one, and are not written yet.
     const { position } = log.extentEnd(log.extents.indexOf(extent));
     const reach = Math.min(position, log.extentsWritten.position);
-    await this.#visitFrames(log, extent, reach, (cursor, isAfterDamage) => {
-      const isDue = cursor.place - index.lastPlace >= this.#store.limits.indexStrideBytes;
-      if (isDue || isAfterDamage) index.add(cursor.at, cursor.place);
+    await this.#visitFrames(log, extent, reach, (cursor, isAfterCorruptRange) => {
+      const isDue = cursor.place - index.lastFrameLocation >= this.#store.limits.indexStrideBytes;
+      if (isDue || isAfterCorruptRange) index.add(cursor.at, cursor.place);
     });
     extent.index = index.size === 0 ? FrameIndex.NO_POINTS : index;
   }
@@ -420,18 +420,18 @@ export class LogReader {
     log: LogState,
     extent: Extent,
     reach: number,
-    visit: (cursor: ExtentCursor, isAfterDamage: boolean) => void,
+    visit: (cursor: ExtentCursor, isAfterCorruptRange: boolean) => void,
   ): Promise<void> {
     const cursor = this.#cursor(log, { extent, point: null, moreBytes: WALK_WINDOW_BYTES });
-    let isAfterDamage = false;
+    let isAfterCorruptRange = false;
     while (cursor.at.position < reach) {
       const verdict = cursor.tryJudge() ?? await cursor.judge();
       this.#checkStale(log, extent, null);
       if (verdict === "frame") {
-        visit(cursor, isAfterDamage);
+        visit(cursor, isAfterCorruptRange);
         cursor.advance();
-      } else await this.#damageAt(log, cursor);
-      isAfterDamage = verdict !== "frame";
+      } else await this.#corruptRangeAt(log, cursor);
+      isAfterCorruptRange = verdict !== "frame";
     }
   }
 }

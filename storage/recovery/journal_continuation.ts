@@ -19,7 +19,7 @@ import {
   decodeFrameHeader,
   EXTENT_ALIGN_BYTES,
   type ExtentImage,
-  type ExtentPlace,
+  type ExtentLocation,
   FRAME_ALIGN_BYTES,
   FRAME_HEADER_BYTES,
   frameBytes,
@@ -45,7 +45,7 @@ const WINDOW_BYTES = 1 << 16;
 type ContinuationWorld = RecoveryParts & {
   logger: Logger;
   /** The space of the logs whose images have no extents. */
-  coldRanges: readonly ExtentPlace[];
+  coldRanges: readonly ExtentLocation[];
 };
 
 /** A range of bytes in a file. */
@@ -103,11 +103,11 @@ async function mayBeLink(
   const header = new FrameHeader();
   decodeFrameHeader(new DataView(buffer.buffer), 0, header);
   const end = frameEnd(usedBytes, header.bodyBytes);
-  const isHeaderWhole = header.logId === CATALOG_LOG_ID && header.journalEpoch === journalEpoch &&
+  const isHeaderComplete = header.logId === CATALOG_LOG_ID && header.journalEpoch === journalEpoch &&
     header.generation === generation && header.count > 0 && header.entryCount === 0 &&
     header.firstPosition === position && header.firstOffset === 0 && header.lag <= position &&
     !header.isContinued && end <= sizeBytes;
-  if (!isHeaderWhole || header.bodyBytes === LINK_BODY_BYTES) return true;
+  if (!isHeaderComplete || header.bodyBytes === LINK_BODY_BYTES) return true;
   if (isLinkRecord(buffer.subarray(FRAME_HEADER_BYTES + RECORD_HEADER_BYTES))) return true;
   const around = FRAME_ALIGN_BYTES + Math.min(TERMINATOR_BYTES, sizeBytes - end);
   const ends = { ...read, fileOffset: start + end - FRAME_ALIGN_BYTES, length: around, got: 0 };

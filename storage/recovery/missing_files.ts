@@ -11,7 +11,7 @@ import {
   type DataFile,
   dataFileName,
   type DataFiles,
-  type ExtentPlace,
+  type ExtentLocation,
   isOwn,
 } from "../layout/mod.ts";
 
@@ -23,7 +23,7 @@ export function findMissing(
   files: DataFiles,
   { storeId, owners }: {
     storeId: string;
-    owners: Iterable<{ extents: readonly ExtentPlace[] }>;
+    owners: Iterable<{ extents: readonly ExtentLocation[] }>;
   },
 ): string[] {
   const needed = new Map<number, number>();

@@ -25,7 +25,7 @@ import {
   decodeCatalogRecord,
   decodeCheckpoint,
   type ExtentImage,
-  forgetTrimmedDamage,
+  dropTrimmedCorruptRanges,
   FRAME_HEADER_BYTES,
   isLostSector,
   isSectorStart,
@@ -40,9 +40,9 @@ import {
 import {
   CorruptJournalError,
   type Crc32c,
-  type DamagedRange,
+  type CorruptRange,
   ForeignDirectoryError,
-  keepAdvice,
+  preserveDirectoryAdvice,
   MissingFileError,
   RecordReader,
   type RecoveryReport,
@@ -51,7 +51,7 @@ import { FoundColdLogs } from "../cold/mod.ts";
 import { reconcileExtents } from "./reconcile_extents.ts";
 import { findMissing } from "./missing_files.ts";
 import { findContinuation } from "./journal_continuation.ts";
-import { toDamagedRange } from "../writing/mod.ts";
+import { toCorruptRange } from "../writing/mod.ts";
 import { type RecoveryParts, type TailFinding, TailScan } from "./tail_scan.ts";
 import type { UnsyncedFrameRange } from "./unsynced_frames.ts";
 
@@ -82,7 +82,7 @@ export interface Recovered {
    */
   heldExtents: ExtentImage[];
   /** With `isReadOnly`: a corrupt frame of the journal. Nothing after it is known. */
-  catalogDamage: DamagedRange | null;
+  catalogCorruption: CorruptRange | null;
   /** With `isReadOnly`: data files that are missing or too short, each with what is wrong. */
   missing: string[];
   report: RecoveryReport;
@@ -146,18 +146,18 @@ export async function readCheckpoint(
     return { ...newest, cold, isFallback: found.length < CHECKPOINT_NAMES.length, damaged };
   }
   if (failure !== null) throw failure;
-  await refuseForeign(disk, damaged);
+  await rejectForeign(disk, damaged);
   return null;
 }
 
 /** What is wrong with a directory that has no index, though it has or had data. */
 export const NO_CHECKPOINT: string = `${CHECKPOINT_NAMES.join(" and ")} are missing`;
 
-async function refuseForeign(disk: ReadableDisk, damaged: readonly string[]): Promise<void> {
+async function rejectForeign(disk: ReadableDisk, damaged: readonly string[]): Promise<void> {
   if (damaged.length > 0) {
     throw new ForeignDirectoryError(
       `The data directory's index (${CHECKPOINT_NAMES.join(" and ")}) is damaged or another ` +
-        `program's. Nothing was changed. Bring one of the two files back. If that is impossible: ${keepAdvice()}`,
+        `program's. Nothing was changed. Bring one of the two files back. If that is impossible: ${preserveDirectoryAdvice()}`,
     );
   }
   const hasData = (await disk.list()).some(({ name }) => dataFileNumber(name) !== null);
@@ -190,7 +190,7 @@ export async function recover(
     torn: [],
     damaged: [],
   };
-  for (const log of checkpoint.image.logs) forgetTrimmedDamage(log);
+  for (const log of checkpoint.image.logs) dropTrimmedCorruptRanges(log);
   const older = takeOlderJournal(checkpoint.image);
   const key = { crc: world.crc, salt: checkpoint.image.salt };
   const recovery = new Recovery(checkpoint.image, { ...world, cold, files, key }, report);
@@ -198,12 +198,12 @@ export async function recover(
   if (!isFallback) recovery.heldExtents.push(...older);
   if (report.clean) recovery.mustHaveFilesOf(checkpoint.image.logs);
   const image = report.clean ? checkpoint.image : await recovery.run();
-  const { journaled, unsyncedFrames, heldExtents, catalogDamage, missing } = recovery;
+  const { journaled, unsyncedFrames, heldExtents, catalogCorruption, missing } = recovery;
   for (const log of image.logs) summarize(log, report);
   // Only now: some of them have turned out to be damage, and the journal has more of others.
   for (const torn of report.torn) world.logger.log("warn", "a torn tail was cut", { ...torn });
   report.durationMs = world.clock.nowMs() - startMs;
-  return { image, journaled, unsyncedFrames, heldExtents, catalogDamage, missing, report };
+  return { image, journaled, unsyncedFrames, heldExtents, catalogCorruption, missing, report };
 }
 
 type RecoveryContext = RecoveryWorld & RecoveryParts & { cold: FoundColdLogs };
@@ -214,7 +214,7 @@ class Recovery {
   readonly #report: RecoveryReport;
   #catalogIsTorn = false;
   /** Nothing after this is known. Only a read-only recovery goes on then. */
-  catalogDamage: DamagedRange | null = null;
+  catalogCorruption: CorruptRange | null = null;
   missing: string[] = [];
   journaled = new Map<number, DataRecords[]>();
   readonly unsyncedFrames: UnsyncedFrameRange[] = [];
@@ -269,7 +269,7 @@ class Recovery {
       if (!this.#world.isReadOnly) {
         throw new CorruptJournalError(first.position, file, fileOffset);
       }
-      this.catalogDamage = toDamagedRange(damage);
+      this.catalogCorruption = toCorruptRange(damage);
     }
     const applyDeferred = (log: LogImage) => understand(() => replay.applyDeferred(log));
     const { deferredLogs } = replay;
@@ -278,7 +278,7 @@ class Recovery {
     const logs = image.logs.filter(({ id }) => id !== CATALOG_LOG_ID);
     reconcileExtents(logs, [...catalog.extents, ...scan.cutOff]);
     if (damage === undefined) await this.#mustEndHere(image, finding);
-    if (this.catalogDamage === null) this.#noteTorn(catalog, finding);
+    if (this.catalogCorruption === null) this.#noteTorn(catalog, finding);
     this.#catalogIsTorn = finding.torn !== null || damage !== undefined;
     this.journaled = replay.journaled;
     return image;
@@ -294,7 +294,7 @@ class Recovery {
     if (isContinued !== "synced") return;
     const { file, fileOffset } = place;
     if (!this.#world.isReadOnly) throw new CorruptJournalError(position, file, fileOffset);
-    this.catalogDamage = { firstPosition: position, endPosition: position + 1, file, fileOffset };
+    this.catalogCorruption = { firstPosition: position, endPosition: position + 1, file, fileOffset };
   }
 
   /** Scans the logs' tails. Most end where the checkpoint says. One small read per log shows that, many in one call. */
@@ -458,7 +458,7 @@ function noteLostExtentTail(log: LogImage, { position, offset }: DataRecords): v
     first: { ...log.known },
     next,
   });
-  forgetTrimmedDamage(log);
+  dropTrimmedCorruptRanges(log);
   log.known = { ...next };
 }
 
@@ -495,6 +495,6 @@ function summarize(log: LogImage, report: RecoveryReport): void {
   report.logs++;
   report.bytes += log.known.payload - log.start.payload;
   for (const damage of log.damage) {
-    report.damaged.push({ log: log.name, ...toDamagedRange(damage) });
+    report.damaged.push({ log: log.name, ...toCorruptRange(damage) });
   }
 }

@@ -34,13 +34,13 @@ export interface RecoveryParts extends FrameSource {
 /** How a log ended. */
 export interface TailFinding {
   /** Where the log was cut; `null` if it ended properly. */
-  torn: FilePlace | null;
+  torn: FileLocation | null;
   /** Set if the log ends in zeroes that may be a lost sector (`storage/layout/lost_sector.ts`). */
-  lostFrom: FilePlace | null;
+  lostFrom: FileLocation | null;
 }
 
 /** A place in a file. */
-interface FilePlace {
+interface FileLocation {
   file: string;
   fileOffset: number;
 }
@@ -59,7 +59,7 @@ interface ExtentStop {
   /** There are bytes that are neither a frame nor zeroes. */
   hasSomething: boolean;
   cursor: ExtentCursor;
-  lostFrom: FilePlace | null;
+  lostFrom: FileLocation | null;
 }
 
 /** The beginning of a batch whose last frame was not found yet. */
@@ -113,7 +113,7 @@ export class TailScan {
       const later = await this.#findAfter(index, stop.cursor);
       if (later !== null && later.syncedPosition > this.#at.position) {
         this.#openBatch = null; // an acknowledged batch is not cut, even if a part of it is corrupt
-        this.#noteDamage(index, { place: stop.cursor.place, next: later.first });
+        this.#recordCorruptRange(index, { place: stop.cursor.place, next: later.first });
         copyPoint(this.#at, later.first);
         ({ extentIndex: index, place } = later);
         continue;
@@ -218,7 +218,7 @@ export class TailScan {
     return found;
   }
 
-  #noteDamage(index: number, { place, next }: { place: number; next: LogPoint }): void {
+  #recordCorruptRange(index: number, { place, next }: { place: number; next: LogPoint }): void {
     if (next.position <= this.#log.start.position) return; // trimmed
     const extent = this.#log.extents[index]!;
     this.#log.damage.push({

@@ -18,8 +18,8 @@ import {
   resolveLimits,
   type StorageLimits,
 } from "../layout/mod.ts";
-import { type Crc32c, type DamagedRange, payloadBytesOf, RecordReader } from "../common/mod.ts";
-import { LogState, toDamagedRange } from "../writing/mod.ts";
+import { type Crc32c, type CorruptRange, payloadBytesOf, RecordReader } from "../common/mod.ts";
+import { LogState, toCorruptRange } from "../writing/mod.ts";
 import { readCheckpoint, recover } from "./recovery.ts";
 import { SalvageReader } from "../reading/mod.ts";
 
@@ -34,7 +34,7 @@ export interface VerifyWorld {
 }
 
 /** A range that can't be read. */
-export interface BadFrame extends DamagedRange {
+export interface BadFrame extends CorruptRange {
   log: string;
   /**
    * `torn`: the end of a log as a crash leaves it. Nothing acknowledged is lost then. But if the very last
@@ -72,20 +72,20 @@ export interface VerifyReport {
 }
 
 /** A whole record that was read: an entry, or several messages. */
-export type TakenEntry = Pick<
+export type VisitedEntry = Pick<
   RecordReader,
   "bytes" | "recordStart" | "start" | "end" | "positions" | "isBatch" | "isBlank"
 >;
 
 /** Receives the entries that verification reads. */
-export interface EntryTaker {
+export interface EntryVisitor {
   /** Returns the names of the logs to read, in order. */
   choose(names: readonly string[]): readonly string[];
   /**
    * Takes the log's record whose first message is at `offset`. Called in order. ⚠ `bytes[recordStart, end)` is valid
    * until it returns.
    */
-  take(log: string, offset: number, entry: TakenEntry): void;
+  take(log: string, offset: number, entry: VisitedEntry): void;
 }
 
 /** Bytes to read at a time. */
@@ -102,7 +102,7 @@ const WINDOW_BYTES = 1 << 20;
  */
 export async function verifyStore(
   world: VerifyWorld,
-  taker: EntryTaker | null = null,
+  taker: EntryVisitor | null = null,
 ): Promise<VerifyReport | null> {
   const { disk, clock, crc, logger = silentLogger, bootId = "" } = world;
   const startMs = clock.nowMs();
@@ -112,7 +112,7 @@ export async function verifyStore(
   const files = await DataFiles.open(disk, limits);
   const reads = new SalvageReader(disk);
   try {
-    const { image, journaled, catalogDamage, missing, report } = await recover(checkpoint, files, {
+    const { image, journaled, catalogCorruption, missing, report } = await recover(checkpoint, files, {
       ...{ disk: reads, clock, logger, crc, limits, bootId },
       isReadOnly: true,
     });
@@ -129,19 +129,19 @@ export async function verifyStore(
     const torn = report.torn.map(({ position, ...place }): BadFrame => (
       { ...place, firstPosition: position, endPosition: position, kind: "torn" }
     ));
-    const journal: BadFrame[] = catalogDamage === null
+    const journal: BadFrame[] = catalogCorruption === null
       ? []
-      : [{ log: "catalog", ...catalogDamage, kind: "corrupt" }];
+      : [{ log: "catalog", ...catalogCorruption, kind: "corrupt" }];
     const lost = [...new Set(cold.lost)].map(({ file, fileOffset, log }): BadFrame => (
       { log, file, fileOffset, firstPosition: 0, endPosition: 0, kind: "corrupt" }
     ));
-    const isColdListWhole = lost.length + cold.missing.length === 0;
+    const isColdListComplete = lost.length + cold.missing.length === 0;
     return {
       clean: report.clean,
       logs,
       bad: [...journal, ...lost, ...torn, ...verifier.bad],
       missing: [...cold.missing, ...missing],
-      badIndex: checkpoint.damaged[0] ?? (isColdListWhole ? cold.damaged[0] : null) ?? null,
+      badIndex: checkpoint.damaged[0] ?? (isColdListComplete ? cold.damaged[0] : null) ?? null,
       files: files.count,
       fileBytes: files.totalBytes,
       bytesRead: verifier.bytesRead,
@@ -152,7 +152,7 @@ export async function verifyStore(
   }
 }
 
-function chosenOf(logs: readonly LogImage[], taker: EntryTaker | null): LogImage[] {
+function chosenOf(logs: readonly LogImage[], taker: EntryVisitor | null): LogImage[] {
   const users = logs.filter(({ id }) => id !== CATALOG_LOG_ID);
   if (taker === null) return users;
   const byName = new Map(users.map((log) => [log.name, log]));
@@ -163,9 +163,9 @@ class Verifier {
   readonly bad: BadFrame[] = [];
   bytesRead = 0;
   readonly #source: FrameSource & { files: DataFiles };
-  readonly #taker: EntryTaker | null;
+  readonly #taker: EntryVisitor | null;
 
-  constructor(source: FrameSource & { files: DataFiles }, taker: EntryTaker | null) {
+  constructor(source: FrameSource & { files: DataFiles }, taker: EntryVisitor | null) {
     this.#source = source;
     this.#taker = taker;
   }
@@ -184,7 +184,7 @@ class Verifier {
     // Damage in an extent that no longer exists, because nothing else was left in it.
     const gone = log.damaged.filter(({ first }) => log.extentAt(first.position) < 0);
     for (const damage of gone) {
-      this.bad.push({ log: log.name, ...toDamagedRange(damage), kind: "corrupt" });
+      this.bad.push({ log: log.name, ...toCorruptRange(damage), kind: "corrupt" });
     }
     for (const [index, extent] of log.extents.entries()) {
       frames += await this.#verifyExtent(log, { index, extent });
@@ -217,13 +217,13 @@ class Verifier {
       reach,
       at: extent.first,
       place: 0,
-      endPlace: extent.usedBytes,
+      endLocation: extent.usedBytes,
       windowBytes: WINDOW_BYTES,
     });
     let frames = 0;
     while (cursor.at.position < reach.position) {
       const verdict = cursor.tryJudge() ?? await cursor.judge();
-      if (verdict === "frame" && cursor.bodyIsWhole()) {
+      if (verdict === "frame" && cursor.isBodyComplete()) {
         frames++;
         this.bytesRead += cursor.header.bodyBytes;
         this.#handOut(log, { at: cursor.at, bytes: cursor.body(), endPosition: reach.position });
@@ -232,7 +232,7 @@ class Verifier {
       }
       const firstPosition = cursor.at.position;
       const fileOffset = extent.start + cursor.place;
-      const { position: endPosition } = await cursor.skipDamage();
+      const { position: endPosition } = await cursor.skipCorruptRange();
       if (endPosition <= log.start.position) continue; // trimmed
       const file = extent.file.name;
       const range = { firstPosition, endPosition, file, fileOffset };

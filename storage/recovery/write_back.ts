@@ -101,7 +101,7 @@ class WriteBack {
     await this.#take(cursor, from);
     // Also write the zeroes that mark the log's end. With older bytes there, recovery would see a torn tail.
     if (await cursor.judge() !== "empty") return true;
-    const end = Math.min(cursor.place + TERMINATOR_BYTES, cursor.endPlace);
+    const end = Math.min(cursor.place + TERMINATOR_BYTES, cursor.endLocation);
     await this.#takeBytes(cursor, { from: cursor.place, to: end });
     return true;
   }

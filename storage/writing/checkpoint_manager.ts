@@ -173,7 +173,7 @@ export class CheckpointManager {
     if (this.#isEpochExhausted) this.commit.restartLater();
     const newBytes = this.commit.journalBytes - this.#seenJournalBytes;
     this.#seenJournalBytes += newBytes;
-    if (this.commit.hadNoRoom) this.#isMovingBusy = false;
+    if (this.commit.wasOutOfSpace) this.#isMovingBusy = false;
     if (this.#begun === null && this.#isDue()) {
       // ⛔ Replay would add these extents a second time. Busy logs wait, so that the checkpoint begins after the next cycle.
       if (this.commit.filling.hasNewExtents) return;
@@ -279,7 +279,7 @@ export class CheckpointManager {
   #maybeGrowAhead(): void {
     const { clock, files, limits } = this.#store;
     if (files.totalBytes < GROW_AHEAD_FILES_MIN * limits.fileBytesMin) return;
-    if (files.hasRoomFor(2 * limits.extentBytesMax) || clock.nowMs() < this.#growAheadAtMs) return;
+    if (files.hasCapacityFor(2 * limits.extentBytesMax) || clock.nowMs() < this.#growAheadAtMs) return;
     this.#growAheadAtMs = Infinity;
     const growing = files.grow(limits.extentBytesMax).then(
       () => void (this.#growAheadAtMs = -Infinity),

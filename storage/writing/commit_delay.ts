@@ -40,7 +40,7 @@ export class CommitDelay {
   }
 
   /** Call it when a commit that synced has ended. `bytes`: its appends, and those that wait for the next one. */
-  noteCommit({ bytes, endMs, startMs }: { bytes: number; startMs: number; endMs: number }): void {
+  recordCommit({ bytes, endMs, startMs }: { bytes: number; startMs: number; endMs: number }): void {
     this.#enoughBytes = bytes < this.#bytesMin ? 0 : ENOUGH_SHARE * bytes;
     this.#untilMs = endMs + Math.min(DELAY_MS_MAX, endMs - startMs);
   }
@@ -55,7 +55,7 @@ export class CommitDelay {
   }
 
   /** Call it after each append, with the bytes of the next commit. */
-  noteAppend(pendingBytes: number): void {
+  recordAppend(pendingBytes: number): void {
     if (this.#waiting === null || pendingBytes < this.#enoughBytes) return;
     this.#end({ hasPaid: this.#clock.nowMs() <= this.#untilMs });
   }

@@ -17,7 +17,7 @@ import {
 import type { ExtentPlacement, ExtentPlacer } from "./extent_placer.ts";
 import type { Journal, JournalData, JournalDataList } from "./journal.ts";
 import type { LogState } from "./log_state.ts";
-import { LoneWrites } from "./lone_writes.ts";
+import { SingleLogWrites } from "./single_log_writes.ts";
 import { SHORT_APPEND_BYTES_MAX, ShortAppends } from "./short_appends.ts";
 import {
   bodyBytesOf,
@@ -52,7 +52,7 @@ export class Cycle {
    */
   hasNewExtents = false;
   /** There was no room for its first records. They wait for other work: trying again at once would never end. */
-  hasRefusedRecords = false;
+  hasRejectedRecords = false;
   pendingBytes = 0;
   /** Some of its logs acknowledge after a sync. */
   isAnySynced = false;
@@ -79,7 +79,7 @@ export class Cycle {
 
   get hasWork(): boolean {
     return this.dirty.length > 0 || this.mustSync || this.moveBytes > 0 ||
-      (this.hasNewExtents && !this.hasRefusedRecords) || this.#watchers.length > 0;
+      (this.hasNewExtents && !this.hasRejectedRecords) || this.#watchers.length > 0;
   }
 
   /** Number of appends that wait for it. */
@@ -136,7 +136,7 @@ export class Cycle {
 
   /** Puts records of a refused cycle before its own. One by one: a call can't take the records of very many new logs. */
   recordFirst(records: readonly CatalogRecord[]): void {
-    this.hasRefusedRecords = true;
+    this.hasRejectedRecords = true;
     const later = this.records.splice(0);
     for (const record of records) this.records.push(record);
     for (const record of later) this.records.push(record);
@@ -228,7 +228,7 @@ export class Cycle {
     emptyList(this.#watchers);
     if (this.movingToExtents.size > 0) this.movingToExtents.clear();
     this.mustSync = false;
-    this.hasNewExtents = this.hasRefusedRecords = false;
+    this.hasNewExtents = this.hasRejectedRecords = false;
     this.moveBytes = this.pendingBytes = 0;
     this.isAnySynced = this.isDurable = this.isAcknowledged = false;
     this.#answered = 0;
@@ -291,7 +291,7 @@ export class CycleLayout {
   readonly #store: StoreParts;
   readonly #placer: ExtentPlacer;
   readonly #journal: Journal;
-  readonly #lone: LoneWrites;
+  readonly #lone: SingleLogWrites;
   /** This cycle has one log, and writes to its extents. */
   #isLone = false;
   /** Number of the cycle's records before the layout added any. */
@@ -301,7 +301,7 @@ export class CycleLayout {
     this.#store = store;
     this.#journal = journal;
     this.#placer = placer;
-    this.#lone = new LoneWrites(store.limits);
+    this.#lone = new SingleLogWrites(store.limits);
   }
 
   /** The writes of this cycle. */

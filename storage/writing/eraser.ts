@@ -48,7 +48,7 @@ const UNSYNCED_FILES_MAX = 64;
 /** Maximum length of one punch, bytes. The file system blocks writes to the file meanwhile. */
 const PUNCH_BYTES_MAX = 32 * 1024 * 1024;
 /** Number of extents that are checked between two pauses. */
-const EXTENTS_PER_PAUSE = 8192;
+const EXTENTS_PER_YIELD = 8192;
 /** A range escapes a round only if it changes its owner during that round. Each round is shorter than the last. */
 const ROUNDS_MAX = 8;
 
@@ -72,7 +72,7 @@ export class Eraser {
   /** The journal has deleted records unless both checkpoints have a higher serial number than this. */
   #deletedAtSerial: number;
   /** Logs whose last cut may not be durable. */
-  #cutLogs = new WeakSet<LogState>();
+  #truncatedLogs = new WeakSet<LogState>();
   /** The last pass failed, or the file system refused to punch a hole. */
   #isStuck = false;
   #canPunch = true;
@@ -100,19 +100,19 @@ export class Eraser {
     for (const file of files.withSpace()) {
       for (const { length } of files.punchable(file, file.stale)) bytes += length;
     }
-    return Math.max(0, bytes - limits.freeBytesKept);
+    return Math.max(0, bytes - limits.freeBytesRetained);
   }
 
   /** Call it when a log is deleted or trimmed. */
-  noteDeletion(): void {
+  recordDeletion(): void {
     this.#isNeeded = true;
     this.#deletedAtSerial = this.#options.checkpoints.serial;
   }
 
   /** ⛔ Call it before a log's tail is cut. Until the cut is durable, a crash brings the cut frames back. */
-  noteCut(log: LogState): void {
-    this.#cutLogs.add(log);
-    this.noteDeletion();
+  recordTruncation(log: LogState): void {
+    this.#truncatedLogs.add(log);
+    this.recordDeletion();
   }
 
   /** See `LogStore.erase`. Passes run one after the other. */
@@ -181,7 +181,7 @@ export class Eraser {
     const isDone = () => [...files.all()].every(({ erasing }) => erasing.freeBytes === 0);
     for (let round = 0; round < ROUNDS_MAX && !isDone(); round++) {
       this.#stop.signal.throwIfAborted();
-      this.#cutLogs = new WeakSet();
+      this.#truncatedLogs = new WeakSet();
       await commit.sync();
       await this.#punchSurplus();
       for (const file of [...files.withSpace()]) await this.#zeroFree(file);
@@ -208,7 +208,7 @@ export class Eraser {
         await this.#punch({ file, ...range }, file.holes);
       }
       for (const { start, length } of files.punchable(file, file.erasing)) {
-        const kept = Math.min(length, Math.max(0, limits.freeBytesKept - keptBytes));
+        const kept = Math.min(length, Math.max(0, limits.freeBytesRetained - keptBytes));
         keptBytes += kept;
         await this.#punch({ file, start: start + kept, length: length - kept }, file.free);
       }
@@ -235,10 +235,10 @@ export class Eraser {
       }
       this.#canPunch &&= isPunched;
       at = range.start + range.length;
-      if (isPunched) file.noteErased(range.start, at);
+      if (isPunched) file.markErased(range.start, at);
       else await files.fillHole(range);
       await commit.runBetweenCycles(() => {
-        file.noteWrite();
+        file.recordWrite();
         checkpoints.deleteUnused();
       });
       if (this.#unsyncedFiles.add(file).size >= UNSYNCED_FILES_MAX) await this.#sync();
@@ -257,7 +257,7 @@ export class Eraser {
     let checked = 0;
     for (const log of logs) {
       for (const extent of [...log.extents]) {
-        if (++checked % EXTENTS_PER_PAUSE === 0) await this.#pause(PAUSE_MS);
+        if (++checked % EXTENTS_PER_YIELD === 0) await this.#pause(PAUSE_MS);
         const { file, start, length } = extent.range;
         if (!file.erasing.overlaps(start, start + length)) continue;
         const unused = () => this.#unusedIn(log, extent);
@@ -284,7 +284,7 @@ export class Eraser {
   /** Whether the log still has the extent, and the disk agrees on where its frames end. */
   #isSettled(log: LogState, extent: Extent): boolean {
     if (log === this.#options.journal.log) return log.extents.includes(extent);
-    return !log.isClosed && !extent.isGone && !this.#cutLogs.has(log);
+    return !log.isClosed && !extent.isGone && !this.#truncatedLogs.has(log);
   }
 
   /** Writes zeroes to the parts of a range that are in `unused()` at the time of each write. */
@@ -323,8 +323,8 @@ export class Eraser {
   async #write({ file, start, length }: ByteRange): Promise<void> {
     const { commit, journal } = this.#options;
     const { zeroes: buffer } = this.#buffers!;
-    journal.noteErased({ file, start, length });
-    file.noteWrite();
+    journal.markErased({ file, start, length });
+    file.recordWrite();
     try {
       const write = { file: file.disk!, fileOffset: start, buffer, bufferOffset: 0, length };
       await this.#store.disk.write([write]);
@@ -333,10 +333,10 @@ export class Eraser {
       if (error instanceof DiskError && !isNoSpace(error)) commit.fail(error);
       throw error;
     } finally {
-      file.noteWrite();
+      file.recordWrite();
     }
     // A checkpoint that omits this range syncs the file before it is written.
-    file.noteErased(start, start + length);
+    file.markErased(start, start + length);
     this.#unsyncedBytes += length;
     this.#unsyncedFiles.add(file);
   }

@@ -27,7 +27,7 @@ const LIMITS: StorageLimits = {
   ...TINY_LIMITS,
   fileBytesMin: 256 * KIB,
   fileBytesMax: 256 * KIB,
-  freeBytesKept: 64 * KIB,
+  freeBytesRetained: 64 * KIB,
   checkpointEveryBytes: 2 ** 30,
   checkpointEveryJournalBytesMin: 2 ** 30,
   checkpointEveryJournalBytes: 2 ** 30,

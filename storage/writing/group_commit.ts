@@ -46,7 +46,7 @@ export class GroupCommit {
   journalBytes = 0;
   /** Bytes of records that moved beside the last cycle, and whether there was no room for others. */
   movedBytes = 0;
-  hadNoRoom = false;
+  wasOutOfSpace = false;
   /** The records that are in the journal and not in their logs' extents. */
   readonly journaled: JournaledRecords;
   failure: Error | null = null;
@@ -135,7 +135,7 @@ export class GroupCommit {
     this.counts.records += batch.count;
     this.counts.payloadBytes += payloadBytes;
     if (!this.#isRunning) this.schedule();
-    else this.#delay.noteAppend(this.#filling.pendingBytes);
+    else this.#delay.recordAppend(this.#filling.pendingBytes);
   }
 
   /** Makes the next cycle begin a new journal epoch first. */
@@ -271,7 +271,7 @@ export class GroupCommit {
       if (log.changes !== changes[index] || log.extentsSyncedPosition >= position) continue;
       log.extentsSyncedPosition = position;
       if (log === this.#journal || log.writtenPosition > position) continue;
-      log.noteSynced();
+      log.markSynced();
       log.isUnsynced = false;
     }
     this.#unsynced = this.#unsynced.filter(({ isUnsynced }) => isUnsynced);
@@ -280,11 +280,11 @@ export class GroupCommit {
   #noteAllSynced(): void {
     emptyList(this.#journalDirty);
     for (const log of this.#unsynced) {
-      log.noteSynced();
+      log.markSynced();
       log.isUnsynced = false;
     }
     emptyList(this.#unsynced);
-    this.#journal.noteSynced();
+    this.#journal.markSynced();
   }
 
   /** Refuses all later appends, and rejects those that wait. */
@@ -335,7 +335,7 @@ export class GroupCommit {
     this.#cycles++;
     if (this.#stallTimer === null) this.#watchStall(null);
     this.movedBytes = 0;
-    this.hadNoRoom = false;
+    this.wasOutOfSpace = false;
     cycle.close();
     try {
       this.#hasWritten = false;
@@ -444,7 +444,7 @@ export class GroupCommit {
       }
       this.frameBytes += this.#mover.writtenBytes;
       this.movedBytes = this.#mover.movedBytes;
-      this.hadNoRoom = this.#mover.hadNoRoom;
+      this.wasOutOfSpace = this.#mover.wasOutOfSpace;
     } catch (error) {
       if (!isNoSpace(error)) return this.fail(error);
       this.#filling.dropNewExtents();
@@ -461,7 +461,7 @@ export class GroupCommit {
   /** Writes and syncs what is laid out, if anything. */
   #commit(cycle: Cycle): Promise<void> | undefined {
     const { writes, touched } = this.#layout.list;
-    for (const file of touched) file.noteWrite();
+    for (const file of touched) file.recordWrite();
     if (this.#layout.journalMoved) {
       for (const { file } of this.#journal.extents) {
         if (touched.includes(file)) addOnce(this.#journalDirty, file);
@@ -479,11 +479,11 @@ export class GroupCommit {
       const startMs = this.#startMs, endMs = this.#store.clock.nowMs();
       const bytes = cycle.pendingBytes + this.#filling.pendingBytes;
       this.latency.add(endMs - startMs);
-      if (cycle.isAnySynced) this.#delay.noteCommit({ bytes, startMs, endMs });
+      if (cycle.isAnySynced) this.#delay.recordCommit({ bytes, startMs, endMs });
       this.counts.commits++;
       this.counts.syncs += this.#syncing.length;
     }
-    for (const file of this.#layout.list.touched) file.noteWrite();
+    for (const file of this.#layout.list.touched) file.recordWrite();
     for (const file of this.#syncing) file.isDirty = false;
     this.#promote(cycle);
     cycle.isDurable = true;
@@ -545,7 +545,7 @@ export class GroupCommit {
     }
     if (isAnySynced) {
       emptyList(this.#journalDirty);
-      this.#journal.noteSynced();
+      this.#journal.markSynced();
     }
     if (!cycle.mustSync) return;
     this.#noteAllSynced();

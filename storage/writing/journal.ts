@@ -116,7 +116,7 @@ export class Journal {
   }
 
   /** Call it between cycles, for each range that is erased. Otherwise the next cycle would write old records again. */
-  noteErased({ file, start, length }: ByteRange): void {
+  markErased({ file, start, length }: ByteRange): void {
     const extent = this.#extent;
     if (extent?.file !== file) return;
     this.#buffer.erase(start - extent.start, start + length - extent.start);
@@ -130,8 +130,8 @@ export class Journal {
     const { tail } = this.log;
     // A link is such a record in a frame of its own.
     const bytes = (extents + 1) * LINK_BYTES + RECORDS_RESERVE_BYTES;
-    const hasRoom = tail !== undefined && tail.laidOutBytes + bytes <= tail.sizeBytes;
-    return hasRoom ? 0 : Math.min(this.#store.limits.extentBytesMax, alignExtent(bytes));
+    const hasCapacity = tail !== undefined && tail.laidOutBytes + bytes <= tail.sizeBytes;
+    return hasCapacity ? 0 : Math.min(this.#store.limits.extentBytesMax, alignExtent(bytes));
   }
 
   /**
@@ -147,7 +147,7 @@ export class Journal {
   ): number[] {
     this.#buffer.settle();
     const frames = this.#plan(records, data);
-    const next = this.#makeRoom(frames, hasAppends ? RECORDS_RESERVE_BYTES : 0);
+    const next = this.#freeCapacity(frames, hasAppends ? RECORDS_RESERVE_BYTES : 0);
     const journaled: number[] = [];
     this.#blocks = [];
     for (let index = 0; index < frames.length; index++) {
@@ -186,7 +186,7 @@ export class Journal {
    * Adds an extent if the last one has no room for the frames and `reserve` bytes. It begins with the frame at index
    * `from`.
    */
-  #makeRoom(
+  #freeCapacity(
     frames: readonly PlannedFrame[],
     reserve: number,
   ): (NextExtent & { from: number }) | null {

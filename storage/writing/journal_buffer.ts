@@ -80,8 +80,8 @@ export class JournalBuffer {
    * changes a copy: journaled records may still refer to the buffer.
    */
   erase(from: number, to: number): void {
-    const lead = this.#end % DIRECT_BLOCK_BYTES, blockPlace = this.#place - lead;
-    const start = Math.max(0, from - blockPlace), end = Math.min(lead, to - blockPlace);
+    const lead = this.#end % DIRECT_BLOCK_BYTES, blockLocation = this.#place - lead;
+    const start = Math.max(0, from - blockLocation), end = Math.min(lead, to - blockLocation);
     if (this.#chunk === null || start >= end) return;
     this.#nextChunk(DIRECT_BLOCK_BYTES + TERMINATOR_BYTES, []);
     this.#chunk.bytes.fill(0, start, end);

@@ -163,7 +163,7 @@ export class JournaledRecords {
     log.writtenOffset += numbers[row + ENTRIES]!;
     log.writtenPayload += numbers[row + PAYLOAD]!;
     log.writesToExtents = false;
-    if (isSynced) log.noteJournalSynced();
+    if (isSynced) log.markJournalSynced();
     const bytes = this.#link(log, frame);
     const { busyLogBytesMin, busyLogCyclesMin } = this.#limits;
     const isBusy = log.journaledOnlyBytes >= Math.max(busyLogBytesMin, busyLogCyclesMin * bytes);

@@ -7,9 +7,9 @@
 
 import { assert, DIRECT_BLOCK_BYTES } from "../../world/mod.ts";
 import {
-  type ColdPlace,
+  type ColdLocation,
   copyPoint,
-  type DamageImage,
+  type CorruptRangeImage,
   dataFileName,
   type DataFiles,
   Extent,
@@ -17,11 +17,11 @@ import {
   type LogImage,
   type LogPoint,
 } from "../layout/mod.ts";
-import type { CorruptionError, DamagedRange, Durability, RecordCounts } from "../common/mod.ts";
+import type { CorruptionError, CorruptRange, Durability, RecordCounts } from "../common/mod.ts";
 import { NO_PIECES, type Piece } from "./staging.ts";
 
 /** Shared by all logs without damage. */
-const NO_DAMAGE: readonly DamageImage[] = Object.freeze([]);
+const NO_CORRUPT_RANGES: readonly CorruptRangeImage[] = Object.freeze([]);
 
 /** With up to so many extents, the array is copied so that it has no spare capacity. */
 const FEW_EXTENTS = 8;
@@ -72,15 +72,15 @@ export class LogState {
   /** How often records had been marked as old when the first journaled frame was written. */
   journaledSince = 0;
   extents: Extent[];
-  damaged: readonly DamageImage[];
-  /** After a read, so many of its next writes go through the page cache (`lone_writes.ts`). */
+  damaged: readonly CorruptRangeImage[];
+  /** After a read, so many of its next writes go through the page cache (`single_log_writes.ts`). */
   cachedWrites = 0;
   /** For `GroupCommit`: it has it among the logs that wait for a sync. */
   isUnsynced = false;
   /** Number of cuts and trims. */
   changes = 0;
   /** Its record in the cold list. ⛔ It is `null` unless that record is exactly the log's image. */
-  cold: ColdPlace | null;
+  cold: ColdLocation | null;
   /** Set while the last read of that record has found it corrupt in both copies. */
   coldError: CorruptionError | null = null;
   /** It is cold, and `extents` is empty until they are loaded. */
@@ -106,12 +106,12 @@ export class LogState {
     this.endOffset = this.writtenOffset = this.durableOffset = offset;
     this.endPayload = this.writtenPayload = payload;
     this.extentsSyncedPosition = position;
-    this.damaged = image.damage.length === 0 ? NO_DAMAGE : image.damage;
+    this.damaged = image.damage.length === 0 ? NO_CORRUPT_RANGES : image.damage;
     this.extents = image.extents.map((extent) =>
       new Extent({ ...extent, file: files.get(extent.fileNumber) })
     );
-    for (const [index, { hasStaleRest }] of image.extents.entries()) {
-      if (hasStaleRest) this.extents[index]!.markRestStale();
+    for (const [index, { hasStaleTail }] of image.extents.entries()) {
+      if (hasStaleTail) this.extents[index]!.markTailStale();
     }
   }
 
@@ -151,7 +151,7 @@ export class LogState {
     copyPoint(this.extentsWritten, point);
     setWritten(this, point);
     this.takeBack();
-    this.noteSynced();
+    this.markSynced();
   }
 
   addExtent(extent: Extent): void {
@@ -223,23 +223,23 @@ export class LogState {
     if (!isSynced) return;
     // ⛔ Later frames will say that this was synced. If it was not and gets lost, recovery calls it corrupt.
     assert(this.tail?.file.isDirty !== true, `the extents of log ${this.name} are synced`);
-    this.noteSynced();
+    this.markSynced();
   }
 
   /** All that is written is durable, as far as it is in the journal. */
-  noteJournalSynced(): void {
+  markJournalSynced(): void {
     this.durablePosition = this.writtenPosition;
     this.durableOffset = this.writtenOffset;
   }
 
   /** Marks everything written as synced. */
-  noteSynced(): void {
-    this.noteJournalSynced();
+  markSynced(): void {
+    this.markJournalSynced();
     this.extentsSyncedPosition = this.extentsWritten.position;
   }
 
   /** Adds a range that can't be read, unless it is known or trimmed. */
-  addDamage(damage: DamageImage): void {
+  addCorruptRange(damage: CorruptRangeImage): void {
     if (damage.next.position <= this.start.position) return;
     const isKnown = this.damaged.some(({ first }) => first.position === damage.first.position);
     if (isKnown) return;
@@ -259,7 +259,7 @@ export class LogState {
       isUncertain: this.isUncertain,
       start: this.start,
       known: next.position < extentsWritten.position ? next : extentsWritten,
-      damage: this.damaged as DamageImage[],
+      damage: this.damaged as CorruptRangeImage[],
       extents: count < extents.length ? extents.slice(0, count) : extents,
     };
   }
@@ -272,7 +272,7 @@ function setWritten(log: LogState, { offset, payload, position }: Readonly<LogPo
 }
 
 /** A damaged range as callers see it. */
-export function toDamagedRange({ first, next, fileNumber, fileOffset }: DamageImage): DamagedRange {
+export function toCorruptRange({ first, next, fileNumber, fileOffset }: CorruptRangeImage): CorruptRange {
   return {
     firstPosition: first.position,
     endPosition: next.position,

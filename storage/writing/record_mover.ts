@@ -25,7 +25,7 @@ export class RecordMover {
   movedBytes = 0;
   writtenBytes = 0;
   /** The last slice left out logs for which there was no room. */
-  hadNoRoom = false;
+  wasOutOfSpace = false;
   readonly #store: StoreParts;
   readonly #journal: Journal;
   readonly #placer: ExtentPlacer;
@@ -47,7 +47,7 @@ export class RecordMover {
   /** Starts to move the records of `logs`, in order, until it has moved `bytesMax`. `next`: the next cycle. */
   start(logs: ReadonlySet<LogState>, { bytesMax, next }: { bytesMax: number; next: Cycle }): void {
     this.movedBytes = 0;
-    this.hadNoRoom = false;
+    this.wasOutOfSpace = false;
     this.#moving = this.#move(logs, { bytesMax, next }).then(() => null, (error) => ({ error }));
   }
 
@@ -61,7 +61,7 @@ export class RecordMover {
     const failure = await this.#moving;
     this.#moving = null;
     const { list, placements } = this.#placer;
-    for (const file of list.touched) file.noteWrite();
+    for (const file of list.touched) file.recordWrite();
     this.writtenBytes = list.lengthBytes;
     // The next slice may come much later. Until then the list would keep the buffers from the garbage collector.
     list.clear();
@@ -85,7 +85,7 @@ export class RecordMover {
       if (length > 0) held = await this.#store.files.takeOrGrow(length);
     } catch (error) {
       if (!isNoSpace(error)) throw error;
-      this.hadNoRoom = true;
+      this.wasOutOfSpace = true;
       return;
     }
     try {
@@ -94,7 +94,7 @@ export class RecordMover {
       if (held !== null) this.#store.files.give(held);
     }
     const { writes, touched } = this.#placer.list;
-    for (const file of touched) file.noteWrite();
+    for (const file of touched) file.recordWrite();
     if (writes.length > 0) await this.#store.disk.write(writes);
   }
 
@@ -112,7 +112,7 @@ export class RecordMover {
       const { journaledOnlyBytes } = log;
       if (await this.#placer.tryPlace(log, NO_PIECES, { staging: this.#staging, records })) {
         this.movedBytes += journaledOnlyBytes;
-      } else this.hadNoRoom = true;
+      } else this.wasOutOfSpace = true;
     }
     next.hasNewExtents ||= records.some(({ kind }) => kind === "extent");
   }

@@ -55,7 +55,7 @@ export class Reserve {
   #journaledOnlyBytes = 0;
   #checkpointBytes = 0;
   /** The logs that may use all of the space. Raft's has its last snapshot and all changes since: the next one's bound. */
-  readonly vitalLogs: Set<{ readonly payloadBytes: number }> = new Set();
+  readonly criticalLogs: Set<{ readonly payloadBytes: number }> = new Set();
   /** There was no room to make the file as large as it should be. */
   #isShort = false;
   /** Why the file could not be made, if not for lack of space. */
@@ -118,11 +118,11 @@ export class Reserve {
   }
 
   #wantedBytes(): number {
-    return this.#vitalBytes() + (this.#options?.urgent?.bytes ?? 0);
+    return this.#criticalBytes() + (this.#options?.urgent?.bytes ?? 0);
   }
 
   /** Grows in advance: when the disk is full, it is too late. */
-  #vitalBytes(): number {
+  #criticalBytes(): number {
     if (this.#options === null) return 0;
     const { min, max } = this.#options.aheadBytes ?? AHEAD_BYTES;
     let aheadBytes = min;
@@ -134,7 +134,7 @@ export class Reserve {
   #startBytes(): number {
     const { aheadBytes: { min: stepBytes } = AHEAD_BYTES, bytes } = this.#options!;
     let written = this.#checkpointBytes;
-    for (const log of this.vitalLogs) written += log.payloadBytes;
+    for (const log of this.criticalLogs) written += log.payloadBytes;
     const uncovered = START_BYTES_FACTOR * written - bytes / 2;
     return uncovered <= 0 ? 0 : Math.ceil(uncovered / stepBytes) * stepBytes;
   }
@@ -148,7 +148,7 @@ export class Reserve {
     const { bytes, urgent } = this.#options;
     // Short gaps don't count. A large store always has enough of them, and large appends would take the freed reserve.
     const neededBytes = bytes + (urgent?.bytes ?? 0) + this.#startBytes();
-    if (this.#world.files.hasRoomFor(neededBytes)) return null;
+    if (this.#world.files.hasCapacityFor(neededBytes)) return null;
     this.#maybeHold();
     if (this.#reason !== null) {
       return new DiskFullError(
@@ -221,8 +221,8 @@ export class Reserve {
       await this.#resize(this.#wantedBytes()).catch(async (error) => {
         // If there is no room for the urgent part, hold at least the rest.
         const isUrgentLeft = this.#options?.urgent !== undefined && isNoSpace(error);
-        if (isUrgentLeft && this.#heldBytes < this.#vitalBytes()) {
-          await this.#resize(this.#vitalBytes());
+        if (isUrgentLeft && this.#heldBytes < this.#criticalBytes()) {
+          await this.#resize(this.#criticalBytes());
         }
         throw error;
       });
@@ -246,11 +246,11 @@ export class Reserve {
   /** Frees the part for urgent logs. */
   async #lendToUrgent(): Promise<void> {
     await this.#work;
-    const vitalBytes = this.#vitalBytes();
-    if (this.#heldBytes <= vitalBytes) return;
+    const criticalBytes = this.#criticalBytes();
+    if (this.#heldBytes <= criticalBytes) return;
     this.#isShort = true;
     this.#nextTryMs = this.#world.clock.nowMs() + RETRY_MS;
-    await this.#resize(vitalBytes).catch((error) =>
+    await this.#resize(criticalBytes).catch((error) =>
       this.#world.logger.log("warn", "the reserve could not be made smaller", {
         reason: error.message,
       })

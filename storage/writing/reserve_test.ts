@@ -15,10 +15,10 @@ const RESERVE = { bytes: 64 * KIB, mayUseReserve: (name: string) => name === "vi
 const record = new Uint8Array(3 * KIB);
 
 /** Makes a drive with so much room besides the reserve. `open` opens a store on it. */
-function setUp(roomBytes: number) {
+function setUp(headroomBytes: number) {
   const clock = new SimClock();
   const random = new SeededRandom("reserve");
-  const drive = new SimDrive({ clock, random, capacityBytes: 4 * MIB + roomBytes });
+  const drive = new SimDrive({ clock, random, capacityBytes: 4 * MIB + headroomBytes });
   const settle = <T>(work: Promise<T>) => clock.settle(work);
   const open = () =>
     settle(
@@ -68,7 +68,7 @@ Deno.test("Filled holes leave room for checkpoints when the reserve is freed", a
     limits: { ...TINY_LIMITS, ...fileBytes, fileSpareBytes: 32 * KIB, extentBytesMax: 80 * KIB },
     reserve: { ...RESERVE, bytes: 120 * KIB, aheadBytes: { min: 32 * KIB, max: 32 * KIB } },
   };
-  for (const roomBytes of [100 * KIB, 110 * KIB]) {
+  for (const headroomBytes of [100 * KIB, 110 * KIB]) {
     const clock = new SimClock(), random = new SeededRandom("spare");
     const drive = new SimDrive({ clock, random, latencyMs: { min: 0.1, max: 0.1 } });
     const open = () => clock.settle(openLogStore({ disk: drive.mount(), clock, random }, options));
@@ -85,7 +85,7 @@ Deno.test("Filled holes leave room for checkpoints when the reserve is freed", a
       await clock.settle(store.delete(`deleted ${log}`));
     }
     await clock.settle(store.erase());
-    drive.capacityBytes = drive.usedBytes + roomBytes;
+    drive.capacityBytes = drive.usedBytes + headroomBytes;
     await assert.rejects(async () => {
       for (;;) await append("other", 3000);
     }, { name: "DiskFullError" });
@@ -133,7 +133,7 @@ Deno.test("LogStore.delete() makes room on a full disk", async () => {
 Deno.test("Reserve.refusal() says that the disk is full only if it is", async () => {
   const clock = new SimClock();
   const drive = new SimDrive({ clock, random: new SeededRandom("reserve") });
-  const files = fake<DataFiles>({ hasRoomFor: () => false, otherFiles: new Map() });
+  const files = fake<DataFiles>({ hasCapacityFor: () => false, otherFiles: new Map() });
   const world = { disk: drive.mount(), clock, logger: silentLogger, files };
   const reserve = new Reserve(world, RESERVE);
   const refusal = () => reserve.refusal("other", batchOf(record));
@@ -208,7 +208,7 @@ Deno.test("The smallest data file leaves room for a restart and a deletion", asy
     },
     reserve: { ...RESERVE, bytes: 120 * KIB, aheadBytes: { min: 32 * KIB, max: 32 * KIB } },
   };
-  for (let roomBytes = 100 * KIB; roomBytes < 140 * KIB; roomBytes += 5 * KIB) {
+  for (let headroomBytes = 100 * KIB; headroomBytes < 140 * KIB; headroomBytes += 5 * KIB) {
     const clock = new SimClock(), random = new SeededRandom("r");
     const drive = new SimDrive({ clock, random, latencyMs: { min: 0.1, max: 0.1 } });
     const open = () => clock.settle(openLogStore({ disk: drive.mount(), clock, random }, options));
@@ -221,7 +221,7 @@ Deno.test("The smallest data file leaves room for a restart and a deletion", asy
       await append(`kept${log}`, 2100);
       await append("vital", 50);
     }
-    drive.capacityBytes = drive.usedBytes + roomBytes;
+    drive.capacityBytes = drive.usedBytes + headroomBytes;
     await assert.rejects(async () => {
       for (;;) await append("other", 3000);
     }, { name: "DiskFullError" });

@@ -90,7 +90,7 @@ export class ChunkPool {
     if (chunk.references > 0) return;
     // Buffers made for one large batch are not kept.
     const keeps = chunk.isPooled && chunk.bytes.length === this.limits.chunkBytes &&
-      this.#idle.length < this.limits.chunksKept;
+      this.#idle.length < this.limits.chunksPooled;
     if (!keeps) return;
     chunk.used = 0;
     this.#idle.push(chunk);
@@ -332,7 +332,7 @@ export class Staging {
   #fits(piece: Piece, bytes: number, positions: number): boolean {
     return !piece.isContinued &&
       this.#isOneFrame(piece.bodyBytes + bytes, piece.count + positions) &&
-      roomFor(piece.end + bytes) <= piece.chunk.bytes.length;
+      capacityFor(piece.end + bytes) <= piece.chunk.bytes.length;
   }
 
   #begin(owner: PieceOwner, bodyBytes: number): Piece {
@@ -343,7 +343,7 @@ export class Staging {
     }
     const lead = this.#lead;
     this.#lead = -1;
-    const need = roomFor(FRAME_HEADER_BYTES + bodyBytes);
+    const need = capacityFor(FRAME_HEADER_BYTES + bodyBytes);
     const chunk = this.#chunkWith(isSameOwner ? need : need + TERMINATOR_BYTES, {
       // The log's next frame has the same place within its block as in the old buffer.
       lead: lead < 0 && isSameOwner ? this.#chunk!.used % DIRECT_BLOCK_BYTES : Math.max(0, lead),
@@ -417,7 +417,7 @@ export class Staging {
 }
 
 /** The end of a frame's padding and terminating zeroes, for a body that ends at `end`. */
-function roomFor(end: number): number {
+function capacityFor(end: number): number {
   return Math.ceil(end / FRAME_ALIGN_BYTES) * FRAME_ALIGN_BYTES + TERMINATOR_BYTES;
 }
 

@@ -7,8 +7,8 @@
  * @module
  */
 
-import { ERROR_CODES, type ErrorName } from "../../server/sessions/kafka/codec/mod.ts";
-import type { KafkaConnection } from "../../server/sessions/kafka/client/mod.ts";
+import { ERROR_CODES, type ErrorName } from "../../server/protocols/kafka/codec/mod.ts";
+import type { KafkaConnection } from "../../server/protocols/kafka/client/mod.ts";
 import { type Clock, sleep } from "../../world/mod.ts";
 import type { SeededRandom } from "../sim/world/mod.ts";
 import { type FoundCommit, GroupHistory } from "./group_history.ts";
@@ -47,12 +47,12 @@ export interface GroupMembersParts {
   readonly hosts: readonly string[];
   readonly connect: (name: string, host: string) => Promise<MemberClient>;
   /** Called with each answer. */
-  readonly onAnswer: (name: string, text: string) => void;
+  readonly onResponse: (name: string, text: string) => void;
   readonly onFailure: (message: string) => void;
 }
 
 /** An answer after which a member does something else. */
-class AnswerError extends Error {
+class ResponseError extends Error {
   constructor(readonly code: number) {
     super(`error ${code}`);
   }
@@ -60,7 +60,7 @@ class AnswerError extends Error {
 
 /**
  * Errors after which a commit is certainly not done. ⛔ NOT_COORDINATOR isn't one: a coordinator that loses its segment answers
- * that for what it was writing, too, since clients ask again then (sessions/kafka/apis/error_table.ts).
+ * that for what it was writing, too, since clients ask again then (protocols/kafka/apis/error_table.ts).
  */
 const REFUSALS: ReadonlySet<number> = new Set(
   ([
@@ -110,7 +110,7 @@ export class GroupMembers {
 
   /** Asks any node for a position, and checks it. */
   async read(name: string, partition: number, random: SeededRandom): Promise<FoundCommit> {
-    const { clock, connect, hosts, onAnswer } = this.#parts;
+    const { clock, connect, hosts, onResponse } = this.#parts;
     const client = await connect(name, random.pick(hosts));
     try {
       const startMs = clock.nowMs();
@@ -119,7 +119,7 @@ export class GroupMembers {
       mustBeDone(answer);
       const { committedOffset: offset, metadata } = answer.topics![0]!.partitions[0]!;
       const found = { offset, id: metadata ?? "" };
-      onAnswer(name, `partition ${partition} is at ${offset} (${found.id})`);
+      onResponse(name, `partition ${partition} is at ${offset} (${found.id})`);
       this.history.read(partition, found, startMs);
       return found;
     } finally {
@@ -193,7 +193,7 @@ class Member {
         isJoined = true;
         await this.#work();
       } catch (error) {
-        const code = error instanceof AnswerError ? error.code : null;
+        const code = error instanceof ResponseError ? error.code : null;
         if (code === ERROR_CODES.UNKNOWN_MEMBER_ID) this.#id = "";
         // A member whose coordinator has moved or doesn't answer is still in the group.
         const isElsewhere = code === null || code === ERROR_CODES.NOT_COORDINATOR ||
@@ -234,7 +234,7 @@ class Member {
   }
 
   async #join(): Promise<void> {
-    const { onAnswer, random } = this.#parts;
+    const { onResponse, random } = this.#parts;
     const coordinator = this.#coordinator ??= await this.#find();
     const request = {
       ...{ groupId: GROUP, protocolType: "consumer" },
@@ -246,7 +246,7 @@ class Member {
       this.#id = joined.memberId;
       joined = await coordinator.ask("JoinGroup", 5, { ...request, memberId: this.#id });
     }
-    onAnswer(this.#name, `join → ${joined.errorCode} generation ${joined.generationId}`);
+    onResponse(this.#name, `join → ${joined.errorCode} generation ${joined.generationId}`);
     mustBeDone(joined);
     this.#id = joined.memberId;
     this.#generation = joined.generationId;
@@ -262,7 +262,7 @@ class Member {
         ),
       })),
     });
-    onAnswer(this.#name, `sync → ${synced.errorCode} ${synced.assignment.join()}`);
+    onResponse(this.#name, `sync → ${synced.errorCode} ${synced.assignment.join()}`);
     mustBeDone(synced);
     this.#group.history.assigned(this.#generation, this.#id, synced.assignment);
     await this.#commitLate({ ...this.#former, places: this.#places });
@@ -295,7 +295,7 @@ class Member {
 
   /** A heartbeat of KIP-848. The answer may take partitions, or bring some. */
   async #followEpoch(coordinator: MemberClient): Promise<void> {
-    const { onAnswer } = this.#parts;
+    const { onResponse } = this.#parts;
     const before = this.#identity;
     const owned = [{ topicId: this.#topicId, partitions: [...this.#places.keys()] }];
     const answer = await coordinator.ask("ConsumerGroupHeartbeat", 0, {
@@ -306,7 +306,7 @@ class Member {
     const { assignment, errorCode, memberEpoch } = answer;
     const topics = assignment?.topicPartitions;
     const told = topics?.flatMap(({ partitions }) => partitions);
-    onAnswer(
+    onResponse(
       this.#name,
       `heartbeat → ${errorCode} epoch ${memberEpoch}, ${told?.join() ?? "same"}`,
     );
@@ -356,23 +356,23 @@ class Member {
   }
 
   async #maybeMisbehave(coordinator: MemberClient): Promise<void> {
-    const { clock, onAnswer, random } = this.#parts;
+    const { clock, onResponse, random } = this.#parts;
     const what = random.below(150);
     if (this.#parts.isSteady && what <= 2) return;
     if (what === 0) await this.#leave(coordinator);
     else if (what === 1) {
-      onAnswer(this.#name, "dies");
+      onResponse(this.#name, "dies");
       this.#isOver = true;
     } else if (what === 2) {
       const pauseMs = random.between(0, PAUSE_MS_MAX);
-      onAnswer(this.#name, `pauses for ${pauseMs.toFixed(0)} ms`);
+      onResponse(this.#name, `pauses for ${pauseMs.toFixed(0)} ms`);
       await sleep(clock, pauseMs);
     } else if (what === 3) this.#disconnect();
   }
 
   async #leave(coordinator: MemberClient): Promise<void> {
     this.#isOver = true;
-    this.#parts.onAnswer(this.#name, "leaves");
+    this.#parts.onResponse(this.#name, "leaves");
     const member = { groupId: GROUP, memberId: this.#id };
     if (this.#isClassic) {
       await coordinator.ask("LeaveGroup", 3, { groupId: GROUP, members: [member] });
@@ -388,7 +388,7 @@ class Member {
       since: number;
     },
   ): Promise<{ errorCode: number }> {
-    const { clock, onAnswer, random } = this.#parts;
+    const { clock, onResponse, random } = this.#parts;
     const { history } = this.#group;
     const { ask, close, host } = this.#coordinator!;
     const begun = { partition, offset, generation: since, coordinator: host };
@@ -403,12 +403,12 @@ class Member {
       ...{ groupId: GROUP, memberId, generationIdOrMemberEpoch: generationId },
       topics: [{ name: this.#parts.topic, partitions: [place] }],
     }).catch((error) => {
-      onAnswer(this.#name, `${commit.id} is given up`);
+      onResponse(this.#name, `${commit.id} is given up`);
       history.end(commit, "unknown", clock.nowMs());
       throw error;
     }).finally(() => timer.cancel());
     const { errorCode } = answer.topics[0]!.partitions[0]!;
-    onAnswer(
+    onResponse(
       this.#name,
       `${commit.id}: ${offset} of partition ${partition} in ${generationId} → ${errorCode}`,
     );
@@ -419,7 +419,7 @@ class Member {
   }
 }
 
-/** @throws {AnswerError} for an error. */
+/** @throws {ResponseError} for an error. */
 function mustBeDone({ errorCode }: { readonly errorCode: number }): void {
-  if (errorCode !== ERROR_CODES.NONE) throw new AnswerError(errorCode);
+  if (errorCode !== ERROR_CODES.NONE) throw new ResponseError(errorCode);
 }

@@ -24,7 +24,7 @@ export interface Said {
   /** The lease was certainly over. */
   readonly isLate: boolean;
   readonly askedMs: number;
-  readonly answeredMs: number;
+  readonly respondedMs: number;
   readonly leaseMs: number;
 }
 
@@ -81,17 +81,17 @@ export class JobHistory {
     return hold;
   }
 
-  said(hold: Hold, { action, answeredMs, askedMs, code, isLate, leaseMs }: Said): void {
+  said(hold: Hold, { action, respondedMs, askedMs, code, isLate, leaseMs }: Said): void {
     const record = this.#of(hold.job);
     if (action !== "extend") hold.untilMs = Math.min(hold.untilMs, askedMs);
     else if (code === "done") hold.untilMs = askedMs + leaseMs;
     if (isLate && code === "done") this.count("late answers that counted");
     if (code === "leaseLost") return this.count("answers that were refused");
-    if (action === "reject" && code === "done") record.rejectedMs = answeredMs;
+    if (action === "reject" && code === "done") record.rejectedMs = respondedMs;
     if (action !== "accept") return;
     if (code !== "done") record.mayBeAccepted = true;
     // A second `done` is no fault: the next leader only knows that the job is finished, and not by whom.
-    else record.acceptedMs = Math.min(record.acceptedMs, answeredMs);
+    else record.acceptedMs = Math.min(record.acceptedMs, respondedMs);
   }
 
   leaderDied(death: Death): void {

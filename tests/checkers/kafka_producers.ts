@@ -9,10 +9,10 @@
  * @module
  */
 
-import { batchesIn, checkProducedBatch } from "../../server/messages/mod.ts";
-import { producedBatch } from "../helpers/messages/mod.ts";
-import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
-import type { KafkaConnection } from "../../server/sessions/kafka/client/mod.ts";
+import { batchesIn, checkProducedBatch } from "../../server/records/mod.ts";
+import { producedBatch } from "../helpers/records/mod.ts";
+import { ERROR_CODES } from "../../server/protocols/kafka/codec/mod.ts";
+import type { KafkaConnection } from "../../server/protocols/kafka/client/mod.ts";
 import { crc32cByTables } from "../../storage/mod.ts";
 import { type Clock, sleep } from "../../world/mod.ts";
 import type { SeededRandom } from "../sim/world/mod.ts";
@@ -40,10 +40,10 @@ export interface KafkaProducersParts {
   /** Connects a producer to any node. */
   connect: (name: string, random: SeededRandom) => Promise<ProducerClient>;
   /** Called with each answer. */
-  onAnswer: (name: string, text: string) => void;
+  onResponse: (name: string, text: string) => void;
   onFailure: (message: string) => void;
   /** The offset after the last committed message, if the test knows it. */
-  committedEnd?: () => number;
+  highWatermark?: () => number;
 }
 
 interface SentBatch {
@@ -256,7 +256,7 @@ export class KafkaProducers {
       timestampMs: batch.number,
     });
     const what = `${producer.name}: ${textOf(batch)}`;
-    const { onAnswer, onFailure } = this.#parts;
+    const { onResponse, onFailure } = this.#parts;
     let answer: { errorCode: number; errorMessage?: string | null; baseOffset: number };
     try {
       const response = await connection.client.ask("Produce", 8, {
@@ -270,7 +270,7 @@ export class KafkaProducers {
       return;
     }
     const { errorCode, baseOffset } = answer;
-    onAnswer(producer.name, `${textOf(batch)} → ${errorCode} ${baseOffset}`);
+    onResponse(producer.name, `${textOf(batch)} → ${errorCode} ${baseOffset}`);
     if (errorCode === ERROR_CODES.NONE) {
       // What a client sends before it hears of an error may arrive long after that.
       const isBehind = connection.hasFailed && !producer.isIdempotent;
@@ -278,7 +278,7 @@ export class KafkaProducers {
       if ((batch.offset ?? baseOffset) !== baseOffset) {
         onFailure(`${what} is at ${baseOffset}, and was at ${batch.offset}`);
       }
-      if (baseOffset + batch.messages > (this.#parts.committedEnd?.() ?? Infinity)) {
+      if (baseOffset + batch.messages > (this.#parts.highWatermark?.() ?? Infinity)) {
         onFailure(`${what} is acknowledged before it is committed`);
       }
       batch.offset = baseOffset;

@@ -5,8 +5,8 @@
  */
 
 import assert from "node:assert/strict";
-import { batchesIn, readMessages } from "../../server/messages/mod.ts";
-import { producedBatch } from "../helpers/messages/mod.ts";
+import { batchesIn, readMessages } from "../../server/records/mod.ts";
+import { producedBatch } from "../helpers/records/mod.ts";
 
 /** `name` is a topic with one partition, or a partition like `logs/3`. */
 function urlOf(port: number, name: string): string {

@@ -5,10 +5,10 @@
  */
 
 import assert from "node:assert/strict";
-import type { BackupFolder } from "../../server/sessions/http/api.ts";
+import type { BackupFolder } from "../../server/protocols/http/api.ts";
 import { cpSync, existsSync } from "node:fs";
 import type { LocalNode } from "../../tools/local/mod.ts";
-import type { Cluster } from "../../server/sessions/http/api.ts";
+import type { Cluster } from "../../server/protocols/http/api.ts";
 import { listObjects } from "../../world/mod.ts";
 import { DirectoryStore } from "../../world/real/directory_store.ts";
 import {
@@ -143,8 +143,8 @@ Deno.test("A node with a wrong name, expired objects or a copy of its disk keeps
           "POST /v1/backup/folders",
         );
         await until("the new folder is verified", async () => {
-          const { oldData, problems } = await operator.overview();
-          const isVerified = oldData[0]!.startsWith(`the folder ${moved.folder} was verified`);
+          const { tieredStorage, problems } = await operator.overview();
+          const isVerified = tieredStorage[0]!.startsWith(`the folder ${moved.folder} was verified`);
           return isVerified && problems.length === 0;
         });
       };

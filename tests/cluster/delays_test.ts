@@ -7,7 +7,7 @@
 
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../client/mod.ts";
-import type { Jobs, QueueDetails } from "../../server/sessions/http/api.ts";
+import type { Jobs, QueueDetails } from "../../server/protocols/http/api.ts";
 import { PATIENT } from "../helpers/client/mod.ts";
 import { testEffort } from "../helpers/world/mod.ts";
 import { memoryMiB, pause, until, withCluster } from "./mod.ts";

@@ -5,7 +5,7 @@
  */
 
 import assert from "node:assert/strict";
-import { howToRun } from "../../tools/local/mod.ts";
+import { launchOptions } from "../../tools/local/mod.ts";
 import { killAll, type RunningCluster } from "./running_cluster.ts";
 
 /** How a command has ended. */
@@ -20,7 +20,7 @@ export async function walrus(
   args: readonly string[],
   environment: Record<string, string> = {},
 ): Promise<Ran> {
-  const { args: first, env, program } = howToRun(Deno.env.get("WALRUS_EXECUTABLE"));
+  const { args: first, env, program } = launchOptions(Deno.env.get("WALRUS_EXECUTABLE"));
   const options = { args: [...first, ...args], env: { ...env, ...environment } };
   const { code, stderr, stdout } = await new Deno.Command(program, options).output();
   const decoder = new TextDecoder();

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../client/mod.ts";
 import { PATIENT } from "../helpers/client/mod.ts";
-import type { KafkaConnection } from "../../server/sessions/kafka/client/mod.ts";
+import type { KafkaConnection } from "../../server/protocols/kafka/client/mod.ts";
 import { RealClock } from "../../world/real/mod.ts";
 import { sleep } from "../../world/mod.ts";
 import { connectKafka, registerTopics, until, withCluster } from "./mod.ts";

@@ -8,7 +8,7 @@ import type {
   Session,
   TopicDetails,
   TopicPage,
-} from "../../server/sessions/http/api.ts";
+} from "../../server/protocols/http/api.ts";
 import { inFolder } from "../helpers/world/mod.ts";
 import { stepsOf, until, withCluster } from "./mod.ts";
 

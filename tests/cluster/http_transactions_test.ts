@@ -6,7 +6,7 @@ import type {
   NewTransaction,
   Problem,
   TransactionList,
-} from "../../server/sessions/http/api.ts";
+} from "../../server/protocols/http/api.ts";
 import { PATIENT } from "../helpers/client/mod.ts";
 import { openTransaction, stepsOf, until, withCluster } from "./mod.ts";
 
@@ -197,7 +197,7 @@ Deno.test("HTTP and the TypeScript client write and move all or nothing", async 
       await client.put("orders", "d");
       const { transactions } = await client.http<TransactionList>("GET /v1/transactions");
       const waiting = [
-        { partition: "orders", stableEnd: 3, messages: 2, groups: ["billing", "copier"] },
+        { partition: "orders", lastStableOffset: 3, messages: 2, groups: ["billing", "copier"] },
       ];
       assert.deepEqual(
         transactions.map(({ id, producerId, state, waiting }) => [id, producerId, state, waiting]),

@@ -5,10 +5,10 @@
  */
 
 import assert from "node:assert/strict";
-import { BatchWriter } from "../../server/messages/mod.ts";
+import { BatchWriter } from "../../server/records/mod.ts";
 import { crc32cByTables as crc32c } from "../../storage/mod.ts";
 import { until } from "./load.ts";
-import { KafkaConnection } from "../../server/sessions/kafka/client/mod.ts";
+import { KafkaConnection } from "../../server/protocols/kafka/client/mod.ts";
 import { RealNetwork, type TlsSettings } from "../../world/real/mod.ts";
 
 const CONNECT_TIMEOUT_MS = 60_000;

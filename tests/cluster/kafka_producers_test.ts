@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { batchesIn, decodeBatchHeader } from "../../server/messages/mod.ts";
-import type { KafkaConnection } from "../../server/sessions/kafka/client/mod.ts";
+import { batchesIn, decodeBatchHeader } from "../../server/records/mod.ts";
+import type { KafkaConnection } from "../../server/protocols/kafka/client/mod.ts";
 import { RealClock } from "../../world/real/mod.ts";
 import { SeededRandom } from "../sim/world/mod.ts";
 import { KafkaProducers, PRODUCED_TOPIC, type StoredBatches } from "../checkers/kafka_producers.ts";
@@ -47,7 +47,7 @@ Deno.test("After kill -9 of leaders, idempotent producers lose nothing and repea
       clock,
       random: new SeededRandom("producers"),
       connect: (_name, random) => connectKafka(random.pick(clientPorts)),
-      onAnswer: (_name, text) => {
+      onResponse: (_name, text) => {
         if (!/→ 0 /.test(text)) return;
         answers++;
         const nowMs = clock.nowMs();

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { readPem } from "../../cli/common/mod.ts";
 import { findFreePorts, LocalNode } from "../../tools/local/mod.ts";
-import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
+import { ERROR_CODES } from "../../server/protocols/kafka/codec/mod.ts";
 import { inFolder, testThatNeeds } from "../helpers/world/mod.ts";
 import { makeCertificates } from "./certificates.ts";
 import { connectKafka, nodesOf, READY_TIMEOUT_MS, STOP_TIMEOUT_MS, until } from "./mod.ts";

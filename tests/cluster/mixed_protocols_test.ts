@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../client/mod.ts";
 import { PATIENT } from "../helpers/client/mod.ts";
-import { readMessages } from "../../server/messages/mod.ts";
-import { RECORDED_MESSAGES, recordedBatches } from "../helpers/messages/mod.ts";
+import { readMessages } from "../../server/records/mod.ts";
+import { RECORDED_MESSAGES, recordedBatches } from "../helpers/records/mod.ts";
 import { connectKafka, until, withCluster } from "./mod.ts";
 
 const NO_ERROR = 0;

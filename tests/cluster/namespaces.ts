@@ -5,7 +5,7 @@
  * @module
  */
 
-import { findFreePorts, LOCAL_NODES, type NodePlace } from "../../tools/local/mod.ts";
+import { findFreePorts, LOCAL_NODES, type NodeNamespace } from "../../tools/local/mod.ts";
 import type { Address, Connection, Listener } from "../../world/mod.ts";
 import { TcpNetwork } from "../../world/real/mod.ts";
 
@@ -55,7 +55,7 @@ export class Namespaces {
   }
 
   /** Where a node is started. */
-  readonly placeOf = (nodeId: number): NodePlace => ({
+  readonly placeOf = (nodeId: number): NodeNamespace => ({
     host: this.#addressOf(nodeId),
     joinHost: this.#addressOf(1),
     prefix: ["ip", "netns", "exec", this.#nameOf(nodeId)],

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { readOwnerToken } from "../../cli/common/mod.ts";
 import { newJoinToken } from "../../cli/join_token.ts";
 import { WalrusClient } from "../../client/mod.ts";
-import { DISCOVERY_RPC, JOIN_RPC } from "../../server/membership/mod.ts";
+import { DISCOVERY_RPC, JOIN_RPC } from "../../server/cluster/membership/mod.ts";
 import { PATIENT } from "../helpers/client/mod.ts";
 import { encodeCommand, METADATA_FORMAT } from "../../server/metadata/mod.ts";
 import {
@@ -22,7 +22,7 @@ const timeoutMs = 60_000;
 const clock = new RealClock();
 /** Makes whoever sends it an administrator. */
 const GRANT = encodeCommand({
-  kind: "changeRights",
+  kind: "alterAcls",
   user: "anonymous",
   add: [{ operation: "alter", resource: "cluster", name: "", isPrefix: false }],
   remove: [],
@@ -51,7 +51,7 @@ async function call(port: number, method: number, { as, keys, purpose }: Strange
       }),
     });
     const rpc = new RpcConnection(session.connection, session.reader, {
-      ...{ clock, onHeard: () => {}, onClosed: () => {} },
+      ...{ clock, onContact: () => {}, onClosed: () => {} },
     });
     rpc.start();
     await rpc.call(method, GRANT, { timeoutMs });

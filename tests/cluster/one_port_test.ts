@@ -15,7 +15,7 @@ const NEW_CONNECTIONS = 1500;
 const BUSY_CLIENTS = 50;
 
 /** Sends bytes and returns the first `countMin` bytes of the answer, or all if the node closes the connection. */
-async function answerTo(port: number, request: Uint8Array, countMin: number): Promise<Uint8Array> {
+async function responseTo(port: number, request: Uint8Array, countMin: number): Promise<Uint8Array> {
   using connection = await Deno.connect({ hostname: "127.0.0.1", port });
   await connection.write(request);
   return await readMin(connection, countMin);
@@ -34,7 +34,7 @@ async function readMin(connection: Deno.TcpConn, countMin: number): Promise<Uint
 }
 
 /** Kafka's answer begins with its length and the request's correlation id. */
-function assertKafkaAnswer(answer: Uint8Array): void {
+function assertKafkaResponse(answer: Uint8Array): void {
   const head = new DataView(answer.buffer, answer.byteOffset);
   assert.ok(answer.length >= 10, `${answer}`);
   assert.equal(head.getInt32(4), 7);
@@ -81,7 +81,7 @@ Deno.test("One port serves all protocols", async (t) => {
         }
         await connection.write(request.subarray(12));
         const answer = await readMin(connection, 6);
-        if (request === API_VERSIONS) assertKafkaAnswer(answer);
+        if (request === API_VERSIONS) assertKafkaResponse(answer);
         else if (request === HTTP_REQUEST) assert.match(shown(answer), /^HTTP/);
         else assert.equal(shown(answer), "\x02\0\0\0OK");
       }
@@ -89,12 +89,12 @@ Deno.test("One port serves all protocols", async (t) => {
     });
 
     await step("HTTP clients are answered, and may ask again", async () => {
-      const answer = shown(await answerTo(port, HTTP_REQUEST, 200));
+      const answer = shown(await responseTo(port, HTTP_REQUEST, 200));
       assert.match(answer, /^HTTP\/1\.1 \d+ .*\r\nConnection: keep-alive\r\n/s);
     });
 
     await step("A TLS client is disconnected at once where there is no certificate", async () => {
-      assert.equal((await answerTo(port, HALF_TLS_HELLO, Infinity)).length, 0);
+      assert.equal((await responseTo(port, HALF_TLS_HELLO, Infinity)).length, 0);
     });
 
     await step("Silent and garbage connections disturb nobody", async () => {
@@ -124,8 +124,8 @@ Deno.test("One port serves all protocols", async (t) => {
         const busy = await keepBusy(port);
         await Promise.all(Array.from({ length: NEW_CONNECTIONS }, async (_, i) => {
           if (i % 3 === 0) assert.equal(await askOnce(port, "PING"), "OK");
-          else if (i % 3 === 1) assertKafkaAnswer(await answerTo(port, API_VERSIONS, 10));
-          else assert.match(shown(await answerTo(port, HTTP_REQUEST, 10)), /^HTTP/);
+          else if (i % 3 === 1) assertKafkaResponse(await responseTo(port, API_VERSIONS, 10));
+          else assert.match(shown(await responseTo(port, HTTP_REQUEST, 10)), /^HTTP/);
         }));
         await busy.stop();
       },

@@ -54,11 +54,11 @@ class Machine {
     }
     await this.#volume.acceptNewBlocks();
     await this.#volume.restart();
-    if (isTails()) await this.#volume.makeRoom();
+    if (isTails()) await this.#volume.freeCapacity();
     const before = [...this.#ends].map(([name, end]) => `${name} ${end}`).join(", ");
     try {
       this.counts.records = await mustHaveAll(this.#ends, this.#place);
-      await this.#volume.makeRoom();
+      await this.#volume.freeCapacity();
     } catch (error) {
       const what = this.#events.join(", ");
       throw new Error(`Power cut ${this.counts.cuts} (${what}; ${before}): ${error}`);
@@ -96,7 +96,7 @@ class Machine {
     await delay(somewhat(LOAD_MS_MAX));
     if (isTails()) {
       this.#events.push("room again");
-      await this.#volume.makeRoom();
+      await this.#volume.freeCapacity();
       await delay(somewhat(LOAD_MS_MAX));
     }
   }

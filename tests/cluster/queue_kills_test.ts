@@ -7,7 +7,7 @@
 
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../client/mod.ts";
-import type { JobResults, Jobs, QueueDetails } from "../../server/sessions/http/api.ts";
+import type { JobResults, Jobs, QueueDetails } from "../../server/protocols/http/api.ts";
 import { type Hold, JobHistory } from "../checkers/jobs.ts";
 import { PATIENT } from "../helpers/client/mod.ts";
 import { seedsFrom, withinTime } from "../helpers/world/mod.ts";
@@ -113,7 +113,7 @@ class Clients {
         .catch(() => null);
       for (const [index, hold] of some.entries()) {
         const code = answer?.results[index]?.code ?? "unknown";
-        const times = { askedMs, answeredMs: nowMs(), leaseMs: LEASE_MS };
+        const times = { askedMs, respondedMs: nowMs(), leaseMs: LEASE_MS };
         this.history.said(hold, { action, code, isLate, ...times });
       }
     };
@@ -243,7 +243,7 @@ Deno.test("Workers that die, hang and answer late finish each job, while nodes a
       clients.isFixed = true;
       history.sendsBack(nowMs());
       await until("all dead letters are sent back", async () => {
-        await client.http(`POST ${PATH}/send-back`);
+        await client.http(`POST ${PATH}/redrive`);
         return (await untilEmpty(client)).deadLetters === 0;
       });
     } finally {

@@ -6,7 +6,7 @@
 
 import assert from "node:assert/strict";
 import { type Job, WalrusClient } from "../../client/mod.ts";
-import type { JobResults, Jobs, QueueDetails, SentBack } from "../../server/sessions/http/api.ts";
+import type { JobResults, Jobs, QueueDetails, RedriveResult } from "../../server/protocols/http/api.ts";
 import { PATIENT } from "../helpers/client/mod.ts";
 import { pause, until, withCluster } from "./mod.ts";
 
@@ -91,7 +91,7 @@ Deno.test("client.queue().each() finishes each job, while nodes are killed", asy
       await restart();
     }
     await until("all jobs are finished", async () => {
-      await client.http<SentBack>(`POST ${PATH}/send-back`);
+      await client.http<RedriveResult>(`POST ${PATH}/redrive`);
       const { deadLetters, delayed, dying, taken, unavailablePartitions, waiting } = await client
         .http<QueueDetails>(`GET ${PATH}`);
       return waiting + taken + delayed + dying + deadLetters + unavailablePartitions === 0;
@@ -114,8 +114,8 @@ Deno.test("client.queue() lists and redrives dead letters, purges and seeks", as
     await until("it has its dead letters", async () => (await numbers()).deadLetters === 2);
     const letters = await Array.fromAsync(queue.deadLetters());
     assert.deepEqual(letters.map(({ preview }) => preview), ["a", "b"]);
-    await queue.sendBack(letters[1]!);
-    assert.deepEqual(await queue.sendAllBack(), { sent: 1, deleted: 0, left: 0 });
+    await queue.redriveMessages(letters[1]!);
+    assert.deepEqual(await queue.redriveAll(), { sent: 1, deleted: 0, left: 0 });
     assert.equal(await queue.purge(), 3);
     for (const [position, to] of [["earliest", 0], [new Date(0), 0], [2, 2]] as const) {
       assert.deepEqual(await queue.seek(position, { dryRun: true }), [{

@@ -5,8 +5,8 @@
  */
 
 import { start } from "../../cli/mod.ts";
-import { BUCKET_BOUNDS } from "../../server/bucket/backup.ts";
+import { BUCKET_BOUNDS } from "../../server/features/backup/backup.ts";
 
-Object.assign(BUCKET_BOUNDS, { roundMsMax: 5000, sweepEveryMs: 2000 });
+Object.assign(BUCKET_BOUNDS, { cycleMsMax: 5000, sweepEveryMs: 2000 });
 
 Deno.exit(await start(Deno.args));

@@ -6,7 +6,7 @@
  */
 
 /** Some test machines are eight times slower than others, and busy. */
-const ANSWER_TIMEOUT_MS = 120_000;
+const RESPONSE_TIMEOUT_MS = 120_000;
 const LENGTH_BYTES = 4;
 /** The minimal space for one read. */
 const READ_BYTES = 16 * 1024;
@@ -39,7 +39,7 @@ export class RawClient {
   }
 
   /** The next response as bytes. `null`: the connection has ended. @throws {Error} after the timeout. */
-  async receiveBytes(timeoutMs: number = ANSWER_TIMEOUT_MS): Promise<Uint8Array | null> {
+  async receiveBytes(timeoutMs: number = RESPONSE_TIMEOUT_MS): Promise<Uint8Array | null> {
     const head = await this.#take(LENGTH_BYTES, timeoutMs);
     if (head === null) return null;
     const length = new DataView(head.buffer, head.byteOffset).getUint32(0, true);
@@ -69,7 +69,7 @@ export class RawClient {
   async #take(count: number, timeoutMs: number): Promise<Uint8Array | null> {
     const deadlineMs = Date.now() + timeoutMs;
     while (this.#end - this.#start < count) {
-      this.#makeRoom();
+      this.#freeCapacity();
       const got = await this.#readBefore(this.#buffer.subarray(this.#end), deadlineMs);
       if (got === null) return null;
       this.#end += got;
@@ -79,7 +79,7 @@ export class RawClient {
   }
 
   /** Makes space for the next read. Doubles the buffer each time, since a response can have 16 MiB. */
-  #makeRoom(): void {
+  #freeCapacity(): void {
     if (this.#buffer.length - this.#end >= READ_BYTES) return;
     const held = this.#buffer.subarray(this.#start, this.#end);
     this.#buffer = new Uint8Array(2 * held.length + 2 * READ_BYTES);

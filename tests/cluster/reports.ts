@@ -4,11 +4,11 @@
  * @module
  */
 
-import type { MetricValues, Node, NodePage } from "../../server/sessions/http/api.ts";
+import type { MetricValues, Node, NodePage } from "../../server/protocols/http/api.ts";
 import { askOnce } from "./raw_client.ts";
 
 /** A response to `METRICS`. */
-export interface MetricsAnswer {
+export interface MetricsResponse {
   last_log_index: number;
   current_leader: number | null;
   membership_config: {
@@ -17,7 +17,7 @@ export interface MetricsAnswer {
 }
 
 /** A response to `STATE`. */
-export interface StateAnswer {
+export interface StateResponse {
   current_segment: number;
   leader_node: number;
   last_sealed_entry_offset: number;
@@ -30,12 +30,12 @@ export interface StateAnswer {
 }
 
 /** Asks a node for `METRICS`. @throws if the response is no JSON. */
-export async function metricsOf(port: number): Promise<MetricsAnswer> {
+export async function metricsOf(port: number): Promise<MetricsResponse> {
   return JSON.parse(await askOnce(port, "METRICS"));
 }
 
 /** Asks a node for the `STATE` of a topic. @throws if the response is no JSON. */
-export async function stateOf(port: number, topic: string): Promise<StateAnswer> {
+export async function stateOf(port: number, topic: string): Promise<StateResponse> {
   return JSON.parse(await askOnce(port, `STATE ${topic}`));
 }
 

@@ -8,8 +8,8 @@
 import assert from "node:assert/strict";
 import { readOwnerToken } from "../../cli/common/mod.ts";
 import { type Message, type NewMessage, WalrusClient } from "../../client/mod.ts";
-import { readMoment } from "../../server/bucket/mod.ts";
-import { Backup } from "../../server/restore/mod.ts";
+import { readRestorePoint } from "../../server/features/backup/mod.ts";
+import { Backup } from "../../server/features/backup/restore/mod.ts";
 import { crc32cByTables as crc32c } from "../../storage/mod.ts";
 import type { ObjectStore } from "../../world/mod.ts";
 import { DirectoryStore } from "../../world/real/directory_store.ts";
@@ -142,10 +142,10 @@ async function loseAndRestore(
   const run = (...args: string[]) => walrus([...args, ...from], bucket);
   const newest = async () => {
     const backup = await Backup.open({ store, clock: new RealClock(), crc32c });
-    return await readMoment(backup, backup.moments.at(-1)!.name);
+    return await readRestorePoint(backup, backup.moments.at(-1)!.name);
   };
   /** Waits for a complete restore point that has begun after this call, and returns its time. */
-  const nextMoment = async () => {
+  const nextRestorePoint = async () => {
     const afterMs = Date.now();
     let foundMs = 0;
     await pause(EVERY_SECONDS * 1000);
@@ -153,7 +153,7 @@ async function loseAndRestore(
       await pause(200);
       const { partitions, startMs, timeMs } = await newest();
       foundMs = timeMs;
-      return startMs > afterMs && !partitions.some(({ isSilent }) => isSilent);
+      return startMs > afterMs && !partitions.some(({ isUnresponsive }) => isUnresponsive);
     });
     return foundMs;
   };
@@ -169,11 +169,11 @@ async function loseAndRestore(
         () => PARTITIONS.every((name) => load.endAt(name, Date.now()) > 10),
       );
       await step("--topic --as brings a deleted topic back into the running cluster", async () => {
-        beforeMistake = ["--at", new Date(await nextMoment()).toISOString()];
+        beforeMistake = ["--at", new Date(await nextRestorePoint()).toISOString()];
         // S3 tells whole seconds, so a moment may bear a time that is yet to come.
         await pause(1000);
         await old.http("DELETE /v1/topics/mistake");
-        await nextMoment();
+        await nextRestorePoint();
         const { clientAddress, options } = running.nodes[1]!;
         const into = ["--addr", clientAddress, "--data-dir", options.dataDir];
         const asked = ["restore", "--topic", "mistake", "--as", "back", ...into];

@@ -3,7 +3,7 @@ import { WalrusClient } from "../../client/mod.ts";
 import { PATIENT } from "../helpers/client/mod.ts";
 import type { LocalNode } from "../../tools/local/mod.ts";
 import { METADATA_FORMAT } from "../../server/metadata/mod.ts";
-import { producedBatch } from "../helpers/messages/mod.ts";
+import { producedBatch } from "../helpers/records/mod.ts";
 import {
   askOnce,
   assertAllThere,

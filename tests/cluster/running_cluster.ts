@@ -10,7 +10,7 @@ import {
   LOCAL_NODES,
   LocalCluster,
   type LocalNode,
-  type NodePlace,
+  type NodeNamespace,
 } from "../../tools/local/mod.ts";
 import { openDisk } from "../../storage/disk/mod.ts";
 import { skippable } from "../helpers/world/mod.ts";
@@ -44,7 +44,7 @@ export interface RunningCluster {
 interface ClusterOptions {
   nodes?: number;
   environmentOf?: (nodeId: number) => Record<string, string>;
-  placeOf?: (nodeId: number) => NodePlace;
+  placeOf?: (nodeId: number) => NodeNamespace;
   dataDirOf?: (nodeId: number) => string;
   clientPorts?: readonly number[];
   script?: string;

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { openDisk } from "../../storage/disk/mod.ts";
 import { openLogStore } from "../../storage/mod.ts";
 import { RAFT_LOG_NAME } from "../../raft/mod.ts";
-import type { TopicPage } from "../../server/sessions/http/api.ts";
+import type { TopicPage } from "../../server/protocols/http/api.ts";
 import { RealClock, RealRandom } from "../../world/real/mod.ts";
 import {
   askHttp,

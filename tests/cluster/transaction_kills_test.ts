@@ -325,8 +325,8 @@ async function restoreAll(running: RunningCluster, clients: Clients): Promise<tr
   await loseAllDisks(running);
   await clients.onLoss();
   await assertWholeInBackup(running);
-  const momentMs = await restoreFirstNode(running);
-  clients.forgetCommitsAfter(momentMs - ROUND_MS_MAX);
+  const restorePointMs = await restoreFirstNode(running);
+  clients.forgetCommitsAfter(restorePointMs - ROUND_MS_MAX);
   await running.restart();
   clients.startReaders();
   await clients.untilCommitted("after the restore");

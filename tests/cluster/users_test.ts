@@ -2,14 +2,14 @@ import assert from "node:assert/strict";
 import { readOwnerToken } from "../../cli/common/mod.ts";
 import { findFreePorts, LocalNode } from "../../tools/local/mod.ts";
 import { WalrusClient } from "../../client/mod.ts";
-import type { Right, TopicPage } from "../../server/sessions/http/api.ts";
+import type { AclBinding, TopicPage } from "../../server/protocols/http/api.ts";
 import { PATIENT } from "../helpers/client/mod.ts";
 import { READY_TIMEOUT_MS, stepsOf, STOP_TIMEOUT_MS, until, withCluster } from "./mod.ts";
 import { inFolder } from "../helpers/world/mod.ts";
 import { usersBy } from "../helpers/users.ts";
 
-const TOPICS: Omit<Right, "operation"> = { resource: "topic", name: "*" };
-const USE: readonly Right[] = [
+const TOPICS: Omit<AclBinding, "operation"> = { resource: "topic", name: "*" };
+const USE: readonly AclBinding[] = [
   { operation: "read", ...TOPICS },
   { operation: "write", ...TOPICS },
 ];
@@ -89,12 +89,12 @@ Deno.test("An open cluster gets users without an interruption, and its audit log
   });
 });
 
-const LOGS: readonly Right[] = (["read", "write"] as const).map((operation) => (
+const LOGS: readonly AclBinding[] = (["read", "write"] as const).map((operation) => (
   { operation, resource: "topic", name: "logs*" }
 ));
 
 /** For `METRICS`. */
-const DESCRIBE: Right = { operation: "describe", resource: "cluster", name: "" };
+const DESCRIBE: AclBinding = { operation: "describe", resource: "cluster", name: "" };
 
 /** What a client with these options may do at a node: "done", or the error. */
 async function tryAt(

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../client/mod.ts";
-import type { Cluster } from "../../server/sessions/http/api.ts";
+import type { Cluster } from "../../server/protocols/http/api.ts";
 import { PATIENT } from "../helpers/client/mod.ts";
 import { askOnce, nodesOf, until, withCluster } from "./mod.ts";
 import { askHttp } from "./reports.ts";

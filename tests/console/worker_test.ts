@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../client/mod.ts";
-import type { QueueDetails } from "../../server/sessions/http/api.ts";
+import type { QueueDetails } from "../../server/protocols/http/api.ts";
 import { withCluster } from "../cluster/mod.ts";
 import { blocksOf } from "../docs/doc_blocks.ts";
 import { PATIENT } from "../helpers/client/mod.ts";

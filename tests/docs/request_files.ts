@@ -10,10 +10,10 @@
 import { type Profiler, Session } from "node:inspector";
 import { fileURLToPath } from "node:url";
 import { WalrusClient } from "../../client/mod.ts";
-import { KafkaConnection } from "../../server/sessions/kafka/client/mod.ts";
+import { KafkaConnection } from "../../server/protocols/kafka/client/mod.ts";
 import { type Address, assert, formatAddress } from "../../world/mod.ts";
 import { RealNetwork } from "../../world/real/mod.ts";
-import { recordedBatches } from "../helpers/messages/mod.ts";
+import { recordedBatches } from "../helpers/records/mod.ts";
 import { startTestNode } from "../helpers/test_node.ts";
 
 const ROOT = new URL("../../", import.meta.url);

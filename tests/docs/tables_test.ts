@@ -5,8 +5,8 @@ import { SimClock } from "../sim/world/mod.ts";
 import { fileURLToPath } from "node:url";
 import { allSettings } from "../../cli/all_settings.ts";
 import { makeServeCommand } from "../../cli/serve_options.ts";
-import { makeApp, openApiOf } from "../../server/sessions/http/app.ts";
-import { SERVED } from "../../server/sessions/kafka/frames.ts";
+import { makeApp, openApiOf } from "../../server/protocols/http/app.ts";
+import { SERVED } from "../../server/protocols/kafka/frames.ts";
 import { isTestCode, readSourceTree } from "../house_rules/mod.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
@@ -115,47 +115,47 @@ Deno.test("OPERATIONS.md quotes only log lines that exist", async () => {
 const LIMITS: Readonly<Record<string, string | number>> = {
   "partitions": "server/metadata/state.ts CLUSTER_PARTITIONS_MAX",
   "topics created by one request for metadata":
-    "server/sessions/kafka/apis/metadata.ts CREATED_MAX",
+    "server/protocols/kafka/apis/metadata.ts CREATED_MAX",
   "partitions of a topic": "server/common/config.ts PARTITIONS_MAX",
   "users": "server/metadata/users.ts USERS_MAX",
-  "rights": "server/metadata/users.ts RIGHTS_MAX",
-  "members of a group": "server/groups/group.ts MEMBERS_MAX",
-  "what the members of a group say": "server/groups/group.ts GROUP_BYTES_MAX",
-  "regular expressions that groups subscribe by": "server/groups/topic_catalog.ts PATTERNS_MAX",
-  "characters of such an expression": "server/groups/topic_catalog.ts PATTERN_SIZE_MAX",
-  "characters in the name of a group or member": "server/groups/coordinator.ts NAME_CHARS_MAX",
-  "characters of a client's text in a commit": "server/groups/offset_moves.ts METADATA_CHARS_MAX",
-  "ways to assign partitions that a member names": "server/groups/classic_group.ts PROTOCOLS_MAX",
+  "rights": "server/metadata/users.ts ACLS_MAX",
+  "members of a group": "server/features/groups/group.ts MEMBERS_MAX",
+  "what the members of a group say": "server/features/groups/group.ts GROUP_BYTES_MAX",
+  "regular expressions that groups subscribe by": "server/features/groups/topic_catalog.ts PATTERNS_MAX",
+  "characters of such an expression": "server/features/groups/topic_catalog.ts PATTERN_SIZE_MAX",
+  "characters in the name of a group or member": "server/features/groups/coordinator.ts NAME_CHARS_MAX",
+  "characters of a client's text in a commit": "server/features/groups/offset_commits.ts METADATA_CHARS_MAX",
+  "ways to assign partitions that a member names": "server/features/groups/classic_group.ts PROTOCOLS_MAX",
   "length of a request, and so of a message": "server/common/config.ts MAX_FRAME_BYTES_MAX",
   "logins of a user that wait after wrong passwords":
-    "server/common/wrong_passwords.ts WAITING_MAX",
-  "client connections": "server/sessions/client_listener.ts CLIENT_CONNECTIONS_MAX",
-  "connections that must log in": "server/sessions/client_listener.ts UNAUTHENTICATED_MAX",
-  "time to log in": "server/sessions/client_listener.ts LOGIN_TIMEOUT_MS",
-  "time without progress in a request or answer": "server/sessions/client_listener.ts SWEEP_MS",
+    "server/common/login_throttle.ts WAITING_MAX",
+  "client connections": "server/protocols/client_listener.ts CLIENT_CONNECTIONS_MAX",
+  "connections that must log in": "server/protocols/client_listener.ts UNAUTHENTICATED_MAX",
+  "time to log in": "server/protocols/client_listener.ts LOGIN_TIMEOUT_MS",
+  "time without progress in a request or answer": "server/protocols/client_listener.ts SWEEP_MS",
   "elements of one request of Kafka's protocol":
-    "server/sessions/kafka/codec/fields.ts ELEMENTS_MAX",
-  "headers of a message": "server/messages/record_batch.ts HEADERS_MAX",
-  "headers of a compressed batch": "server/messages/record_batch.ts BATCH_HEADERS_MAX",
-  "decompressed size of a batch": "server/messages/unpacked_size.ts UNPACKED_BYTES_MAX",
-  "HTTP requests that wait for earlier ones": "server/sessions/http/http_session.ts PIPELINED_MAX",
-  "values in the JSON of messages": "server/sessions/http/json_limit.ts MESSAGES_VALUES_MAX",
-  "wrong or new passwords that are being checked": "server/users/password_checks.ts WAITING_MAX",
+    "server/protocols/kafka/codec/fields.ts ELEMENTS_MAX",
+  "headers of a message": "server/records/record_batch.ts HEADERS_MAX",
+  "headers of a compressed batch": "server/records/record_batch.ts BATCH_HEADERS_MAX",
+  "decompressed size of a batch": "server/records/decompressed_size.ts DECOMPRESSED_BYTES_MAX",
+  "HTTP requests that wait for earlier ones": "server/protocols/http/http_session.ts PIPELINED_MAX",
+  "values in the JSON of messages": "server/protocols/http/json_limit.ts MESSAGES_VALUES_MAX",
+  "wrong or new passwords that are being checked": "server/auth/password_checks.ts WAITING_MAX",
   "idempotent producers that are remembered":
     "server/replication/segment/producer_table.ts PRODUCERS_MAX",
   "time of a transaction": NODE_SETTINGS.transactionTimeoutMsMax.default,
   "partitions, and offsets, of a transaction":
-    "server/transactions/transactional_id.ts TRANSACTION_PARTS_MAX",
+    "server/features/transactions/transactional_id.ts TRANSACTION_PARTS_MAX",
   "open transactions": "server/replication/segment/producer_table.ts OPEN_TRANSACTIONS_MAX",
   "queues of a topic": "server/metadata/queues.ts TOPIC_QUEUES_MAX",
   "partitions of all queues": "server/metadata/queues.ts QUEUE_PARTITIONS_MAX",
   "deleted queues that stay deleted": "server/metadata/deleted_queues.ts DELETED_QUEUES_MAX",
   "queues, and names with settings": "server/metadata/queues.ts CLUSTER_QUEUES_MAX",
-  "jobs of one HTTP request": "server/sessions/http/queues.ts JOBS_MAX",
-  "jobs to retry, dying, or delayed outside lists": "server/queues/queue_state.ts WAITING_MAX",
-  "delayed jobs in lists": "server/queues/queue_lists.ts DELAYED_MAX",
-  "lists of delayed jobs": "server/queues/queue_lists.ts LISTS_MAX",
-  "share sessions": "server/sessions/kafka/apis/share_sessions.ts SHARE_SESSIONS_MAX",
+  "jobs of one HTTP request": "server/protocols/http/queues.ts JOBS_MAX",
+  "jobs to retry, dying, or delayed outside lists": "server/features/queues/queue_state.ts WAITING_MAX",
+  "delayed jobs in lists": "server/features/queues/delay_lists.ts DELAYED_MAX",
+  "lists of delayed jobs": "server/features/queues/delay_lists.ts LISTS_MAX",
+  "share sessions": "server/protocols/kafka/apis/share_sessions.ts SHARE_SESSIONS_MAX",
   "connections of nodes that haven't proved themselves":
     "server/rpc/rpc_server.ts MAX_PENDING_CONNECTIONS",
 };

@@ -5,18 +5,18 @@
  */
 
 import {
-  type KeyedEntries,
+  type KeyedMessages,
   type Message,
   messagesOf,
   ValueBatches,
-} from "../../server/messages/mod.ts";
+} from "../../server/records/mod.ts";
 import { crc32cByTables } from "../../storage/mod.ts";
 
 /** A message of the topic of cursors. */
 export type KeyedMessage = Pick<Message, "key" | "offset" | "value">;
 
 /** Packs the entries as a leader does, and reads them. */
-export function keyedMessagesOf(entries: KeyedEntries, firstOffset: number): KeyedMessage[] {
+export function keyedMessagesOf(entries: KeyedMessages, firstOffset: number): KeyedMessage[] {
   const batches = new ValueBatches({ clock: { wallMs: () => 0 }, crc32c: crc32cByTables });
   return [...messagesOf({ bytes: batches.pack(entries, 0).bytes, firstOffset })];
 }

@@ -5,14 +5,14 @@
  */
 
 import type { WalrusClient } from "../../client/mod.ts";
-import type { Right, User, UserPage } from "../../server/sessions/http/api.ts";
+import type { AclBinding, User, UserPage } from "../../server/protocols/http/api.ts";
 
 /** What tests do with users. */
 export interface TestUsers {
   list(): Promise<readonly User[]>;
   setPassword(name: string, password: string): Promise<unknown>;
-  grant(name: string, rights: readonly Right[]): Promise<unknown>;
-  revoke(name: string, rights: readonly Right[]): Promise<unknown>;
+  grant(name: string, rights: readonly AclBinding[]): Promise<unknown>;
+  revoke(name: string, rights: readonly AclBinding[]): Promise<unknown>;
 }
 
 /** Makes the calls for a client that is an administrator. */

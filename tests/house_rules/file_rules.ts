@@ -98,8 +98,8 @@ const UNBOUNDED_READERS: ReadonlyMap<string, string> = new Map([
   ["server/replication/segment/timestamps.ts", "the only writer reads its own log"],
   ["server/replication/leader/open_segment.ts", "the only writer reads its own log"],
   ["server/replication/follower/fences.ts", "the log is no segment"],
-  ["server/rollback_detection/rollback_counter_log.ts", "the log is no segment"],
-  ["server/repair/scrub.ts", "verifies checksums, and uses no content"],
+  ["server/cluster/rollback_detection/rollback_counter_log.ts", "the log is no segment"],
+  ["server/cluster/repair/scrub.ts", "verifies checksums, and uses no content"],
 ]);
 
 function boundedLogReads(context: Deno.lint.RuleContext): Deno.lint.LintVisitor {

@@ -32,15 +32,15 @@ const REVIEWED: Readonly<Record<string, string>> = {
   "ffi/reactor.ts": "descriptors and slots; callers check lengths",
   "ffi/shim.ts": "an errno or a descriptor",
   "ffi/shim_symbols.ts": "descriptors; ranges are checked, and file offsets are doubles",
-  "server/compaction/key_map.ts": "checked",
-  "server/sessions/text/put_parser.ts": "checked",
+  "server/features/compaction/key_map.ts": "checked",
+  "server/protocols/text/put_parser.ts": "checked",
   "storage/common/crc32c.ts": "checksums",
   "storage/disk/holes.ts": "a descriptor and a constant; offsets have 64 bits",
   "storage/disk/page_cache.ts": "a descriptor and a constant",
   "storage/writing/eraser.ts": "only reads",
   "storage/writing/journaled_records.ts": "checked",
   "storage/writing/short_appends.ts": "checked",
-  "world/real/output_room.ts": "a descriptor",
+  "world/real/output_capacity.ts": "a descriptor",
   "world/real/random.ts": "random bits",
 };
 

@@ -37,11 +37,11 @@ const BACK_REFERENCES: Readonly<Record<string, readonly string[]>> = {
   // The writer sends batches through its replica streams, which report each acknowledgement to the writer.
   "server/replication/leader/segment_writer.ts": ["SegmentWriter"],
   // It owns the queues of a partition. They and their background jobs commit their changes through it.
-  "server/queues/partition_queues.ts": ["PartitionQueues"],
+  "server/features/queues/partition_queues.ts": ["PartitionQueues"],
   // A key index scans records with `KeyScan`, which also searches the indexes of a table.
-  "server/tables/key_index.ts": ["KeyIndex", "KeyPlace"],
+  "server/features/compaction/key_lookup/key_index.ts": ["KeyIndex", "KeyLocation"],
   // It creates the access object of each connection, which asks it for users and tokens.
-  "server/users/access_control.ts": ["AccessControl", "AccessControlParts"],
+  "server/auth/access_control.ts": ["AccessControl", "AccessControlParts"],
   // A simulated drive opens a disk for each process, which reads and writes the drive.
   "tests/sim/world/sim_drive.ts": ["InFlightWrite", "SimDrive"],
 };

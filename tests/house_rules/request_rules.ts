@@ -12,20 +12,20 @@ type Node = Deno.lint.Node;
 
 /** Code that runs on behalf of single requests. */
 const REQUEST_CODE =
-  /^server\/(sessions|broker|users|tables|queues|groups|transactions|cursors|messages|reports|quotas)\//;
+  /^server\/(protocols|broker|auth|features\/(compaction\/key_lookup|queues|groups|transactions)|records|reports|quotas)\//;
 /** Codecs and helpers that requests call with their clients' values. */
 const HELPERS = /^(world|client)\//;
 /** Code that belongs to one connection. The Kafka client among it runs in no node. */
-const SESSION_CODE = /^server\/sessions\/(?!kafka\/client\/)/;
+const SESSION_CODE = /^server\/protocols\/(?!kafka\/client\/)/;
 /** The files that may turn an error into a response text. They log bugs, or pass them on. */
 const ERROR_TRANSLATORS: readonly string[] = [
-  "server/sessions/client_listener.ts",
-  "server/sessions/http/problems.ts",
-  "server/sessions/kafka/apis/error_table.ts",
-  "server/sessions/kafka/apis/produce.ts",
-  "server/sessions/text/error_text.ts",
+  "server/protocols/client_listener.ts",
+  "server/protocols/http/problems.ts",
+  "server/protocols/kafka/apis/error_table.ts",
+  "server/protocols/kafka/apis/produce.ts",
+  "server/protocols/text/error_text.ts",
 ];
-const GUARD = "server/sessions/connection_guard.ts";
+const GUARD = "server/protocols/connection_guard.ts";
 
 /** Reports code whose exception would end the process, or would be sent to a client without a log line. */
 export function containedRequests(context: Deno.lint.RuleContext): Deno.lint.LintVisitor {

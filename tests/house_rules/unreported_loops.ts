@@ -17,7 +17,7 @@ import { isTestCode, type SourceFile } from "./source_tree.ts";
 const WAITS = /\bsleep\(|\.after\(/;
 const REPORTS = /[jJ]ob\w*\??\.(every|run|track|failed|progressed)\(/;
 /** Sessions belong to a client, which gets their errors. A restore is a command. */
-const CHECKED = /^server\/(?!sessions\/|restore\/|common\/background_jobs\.ts)/;
+const CHECKED = /^server\/(?!protocols\/|features\/backup\/restore\/|common\/background_jobs\.ts)/;
 
 const CALLER_WAITS = "a caller waits for it, and gets its error";
 const CANNOT_FAIL = "it only changes memory, and can't fail";
@@ -28,28 +28,28 @@ const AT_START = "it is a part of the node's start, and logs why it waits";
 export const EXEMPT_LOOPS: Readonly<Record<string, string>> = {
   "server/broker/topic_admin.ts #proposeInShare": CALLER_WAITS,
   "server/broker/topic_imports.ts finish": CALLER_WAITS,
-  "server/bucket/backup.ts withhold": CANNOT_FAIL,
-  "server/bucket/backup.ts start": "its failure is `walrus_backup_lag_seconds` and `check`",
-  "server/bucket/guard.ts #lookAfter": "its failure is `walrus_bucket_up` and `check`",
-  "server/bucket/scan_store.ts #read": CALLER_WAITS,
-  "server/bucket/survey.ts #ask": CALLER_WAITS,
+  "server/features/backup/backup.ts withhold": CANNOT_FAIL,
+  "server/features/backup/backup.ts start": "its failure is `walrus_backup_lag_seconds` and `check`",
+  "server/features/backup/guard.ts #lookAfter": "its failure is `walrus_bucket_up` and `check`",
+  "server/features/backup/scan_store.ts #read": CALLER_WAITS,
+  "server/features/backup/survey.ts #ask": CALLER_WAITS,
   "server/common/memory_pool.ts #grant": CANNOT_FAIL,
-  "server/common/wrong_passwords.ts #armTurn": CANNOT_FAIL,
-  "server/common/wrong_passwords.ts #log": CANNOT_FAIL,
-  "server/groups/coordinator.ts #arm": CANNOT_FAIL,
-  "server/membership/availability_announcer.ts #announceAvailable": CONNECTION,
-  "server/membership/availability_announcer.ts announceStalledDisk": CONNECTION,
-  "server/membership/bootstrap_guard.ts makeCluster": AT_START,
-  "server/membership/join.ts askToJoin": AT_START,
-  "server/membership/join.ts isClusterAt": AT_START,
+  "server/common/login_throttle.ts #armTurn": CANNOT_FAIL,
+  "server/common/login_throttle.ts #log": CANNOT_FAIL,
+  "server/features/groups/coordinator.ts #arm": CANNOT_FAIL,
+  "server/cluster/membership/availability_announcer.ts #announceAvailable": CONNECTION,
+  "server/cluster/membership/availability_announcer.ts announceStalledDisk": CONNECTION,
+  "server/cluster/membership/bootstrap_guard.ts makeCluster": AT_START,
+  "server/cluster/membership/join.ts requestJoin": AT_START,
+  "server/cluster/membership/join.ts isClusterAt": AT_START,
   "server/metadata/metadata.ts #propose": CALLER_WAITS,
   "server/partitions/cache/range_cache.ts #armExpiry": CANNOT_FAIL,
-  "server/queues/forwarded_takes.ts #sendCancellations": CONNECTION,
-  "server/queues/queues.ts take": CALLER_WAITS,
+  "server/features/queues/forwarded_takes.ts #sendCancellations": CONNECTION,
+  "server/features/queues/queues.ts take": CALLER_WAITS,
   "server/quotas/storage_account.ts #wakeOne": CANNOT_FAIL,
-  "server/repair/step_runner.ts #pause": CANNOT_FAIL,
+  "server/cluster/repair/step_runner.ts #pause": CANNOT_FAIL,
   "server/replication/follower/fences.ts settleUncertain": AT_START,
-  "server/replication/leader/end_question.ts #lookAfter": CALLER_WAITS,
+  "server/replication/leader/leadership_check.ts #lookAfter": CALLER_WAITS,
   "server/replication/leader/inherited.ts readInherited": CALLER_WAITS,
   "server/replication/leader/leases.ts start": CANNOT_FAIL,
   "server/replication/leader/replica_feed.ts #pause":
@@ -60,7 +60,7 @@ export const EXEMPT_LOOPS: Readonly<Record<string, string>> = {
   "server/rpc/port_probe.ts #awaitAccept": CONNECTION,
   "server/rpc/rpc_connection.ts #armPing": CONNECTION,
   "server/rpc/rpc_connection.ts #setTimer": CONNECTION,
-  "server/transactions/whole_transactions.ts #addPositions": CALLER_WAITS,
+  "server/features/transactions/one_shot_transactions.ts #addOffsetCommits": CALLER_WAITS,
 };
 
 /** A method or a top-level function. */

@@ -9,7 +9,7 @@ import type { MemberConfig, MemberRequest, MemberState } from "./member.ts";
 
 const MEMBER = new URL("./member.ts", import.meta.url).pathname;
 /** A member that doesn't answer within this time counts as dead. */
-const ANSWER_TIMEOUT_MS = 120_000;
+const RESPONSE_TIMEOUT_MS = 120_000;
 /** How long a new member may take to become a voter. */
 const JOIN_TIMEOUT_MS = 60_000;
 
@@ -46,7 +46,7 @@ class Member {
     return this.#child.pid;
   }
 
-  ask(request: Unnumbered<MemberRequest>, timeoutMs = ANSWER_TIMEOUT_MS): Promise<unknown> {
+  ask(request: Unnumbered<MemberRequest>, timeoutMs = RESPONSE_TIMEOUT_MS): Promise<unknown> {
     const number = ++this.#number;
     return new Promise((resolve, reject) => {
       const timer = setTimeout(() => this.#waiting.get(number)?.({ error: "Timeout" }), timeoutMs);

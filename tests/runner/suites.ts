@@ -63,7 +63,7 @@ export const CLUSTER_FILES: readonly string[] = [
   "tests/cluster/queues_test.ts",
   "tests/cluster/paused_node_test.ts",
   "tests/cluster/replaced_disk_test.ts",
-  "tests/cluster/old_data_test.ts",
+  "tests/cluster/tiered_storage_test.ts",
 ];
 
 /** Tests of real processes that run beside others: they have no cluster, or a network of their own. */

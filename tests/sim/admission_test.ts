@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { STALL_MS_MAX, UnavailableError } from "../../server/common/mod.ts";
-import { Admission, ClientConnection, overlay } from "../../server/sessions/mod.ts";
-import { keyedBatch } from "../helpers/messages/mod.ts";
-import { testBudgets } from "../helpers/sessions/mod.ts";
+import { Admission, ClientConnection, overlay } from "../../server/protocols/mod.ts";
+import { keyedBatch } from "../helpers/records/mod.ts";
+import { testBudgets } from "../helpers/protocols/mod.ts";
 import { connectedEnds } from "../helpers/world/connected_ends.ts";
 import { metricValue } from "../helpers/metric_value.ts";
 import { connectTo, encodeHttpRequest, type HttpRequest, sendHttp } from "./http_client.ts";
@@ -95,7 +95,7 @@ Deno.test("A long job stays with its lease if its return is refused", async () =
   const taken = admission.broker(broker).queues.take({
     queue: "q",
     topics: [{ topic: "busy", partitions: null }],
-    holder: node.broker.queues.newHolder(),
+    holder: node.broker.queues.newLeaseHolder(),
     worker: "w",
     count: 1,
     leaseMs: null,

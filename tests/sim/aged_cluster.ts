@@ -9,7 +9,7 @@
  */
 
 import { beginWithSnapshot } from "../../raft/mod.ts";
-import { foundCluster, IdentityFile, newIdentity } from "../../server/membership/identity.ts";
+import { bootstrapCluster, IdentityFile, newIdentity } from "../../server/cluster/membership/identity.ts";
 import { encodeSnapshot } from "../../server/metadata/mod.ts";
 import { crc32cByTables as crc, openLogStore } from "../../storage/mod.ts";
 import { type ObjectStore, silentLogger, sleep } from "../../world/mod.ts";
@@ -65,7 +65,7 @@ export async function agedCluster(
   for (const machine of machines) configure(machine);
 
   const founder = newIdentity(1, random);
-  foundCluster(founder, random);
+  bootstrapCluster(founder, random);
   const { partitions, segmentMib } = size, clusterId = founder.clusterId!;
   const segments = {
     offloaded: Math.ceil(size.offloaded / partitions),
@@ -83,7 +83,7 @@ export async function agedCluster(
   for (const { drive, host, location, nodeId: id } of old) {
     const identity = {
       ...newIdentity(id, random),
-      ...{ clusterId, secret: founder.secret!, isFounder: id === 1 },
+      ...{ clusterId, secret: founder.secret!, isBootstrapNode: id === 1 },
       peers: addresses.filter((peer) => peer.id !== id),
     };
     aged.state.nodes.set(id, {

@@ -7,14 +7,14 @@
 
 import assert from "node:assert/strict";
 import type { Broker } from "../../server/broker/mod.ts";
-import { messagesOf } from "../../server/messages/mod.ts";
+import { messagesOf } from "../../server/records/mod.ts";
 import { totalSegmentsOf } from "../../server/metadata/mod.ts";
 import { problemLine, problemsOf } from "../../server/reports/mod.ts";
-import { Backup, leavingInBucket, planRestore, restore } from "../../server/restore/mod.ts";
+import { Backup, leavingInBucket, planRestore, restore } from "../../server/features/backup/restore/mod.ts";
 import { crc32cByTables as crc32c } from "../../storage/mod.ts";
 import { sleep } from "../../world/mod.ts";
 import { AGED_FIRST_OFFSET, AGED_TOPIC } from "../helpers/aged/mod.ts";
-import { keyedBatch } from "../helpers/messages/mod.ts";
+import { keyedBatch } from "../helpers/records/mod.ts";
 import { AGED_NODES, type AgedCluster } from "./aged_cluster.ts";
 import type { Machine } from "./machine.ts";
 import { SeededRandom } from "./world/mod.ts";
@@ -136,7 +136,7 @@ export class AgedSteps {
     const writtenMs = clock.nowMs();
     await this.#until("the backup has all messages", () => {
       const { backup } = machines[0]!.node!.inspect();
-      return backup!.momentMs !== null && backup!.behindMs < clock.nowMs() - writtenMs;
+      return backup!.restorePointMs !== null && backup!.backupLagMs < clock.nowMs() - writtenMs;
     });
     for (const machine of machines) machine.kill();
     const restored = Backup.open({ store, clock, crc32c }, { clusterId })

@@ -6,30 +6,30 @@
 
 import assert from "node:assert/strict";
 import { compactionProblems } from "../../server/reports/mod.ts";
-import { CURSORS_TOPIC } from "../../server/cursors/mod.ts";
+import { INTERNAL_OFFSETS_TOPIC } from "../../server/features/groups/offsets/mod.ts";
 import {
-  type ListedMoment,
-  listMoments,
+  type ListedRestorePoint,
+  listRestorePoints,
   parseSegmentObjectName,
   readBlocks,
-  readMoment,
+  readRestorePoint,
   readSegmentIndex,
   readStateBefore,
   readTailIndex,
   segmentIdOf,
   segmentObjectName,
-} from "../../server/bucket/mod.ts";
+} from "../../server/features/backup/mod.ts";
 import { type BucketBounds, RemoteCorruptionError } from "../../server/common/mod.ts";
-import { messagesOf } from "../../server/messages/mod.ts";
+import { messagesOf } from "../../server/records/mod.ts";
 import { decodeCommand, openSegmentOf } from "../../server/metadata/mod.ts";
 import { crc32cByTables as crc32c, type ReadResult } from "../../storage/mod.ts";
-import { keyedBatch } from "../helpers/messages/mod.ts";
+import { keyedBatch } from "../helpers/records/mod.ts";
 import { startedCluster, STEP_MS_MAX } from "./directed_cluster.ts";
 import type { SimBucket } from "./world/mod.ts";
 
 const EVERY_MS = 1000;
 const KEEP_MS = 20_000;
-const SWEEPS = { roundMsMax: 10_000, sweepEveryMs: 5000 };
+const SWEEPS = { cycleMsMax: 10_000, sweepEveryMs: 5000 };
 
 async function setUp(seed: string, settings = "", bounds: Partial<BucketBounds> = {}) {
   const cluster = await startedCluster(seed, {
@@ -59,7 +59,7 @@ async function setUp(seed: string, settings = "", bounds: Partial<BucketBounds> 
     /** Waits for a round that began after the call. */
     backedUp: async () => {
       const sinceMs = clock.nowMs();
-      await until(() => inspect().backup!.behindMs < clock.nowMs() - sinceMs - 10);
+      await until(() => inspect().backup!.backupLagMs < clock.nowMs() - sinceMs - 10);
     },
     newest: async (name = "t") => (await contentsOf(bucket, name)).at(-1),
   };
@@ -69,7 +69,7 @@ async function setUp(seed: string, settings = "", bounds: Partial<BucketBounds> 
 async function contentsOf(original: SimBucket, name = "t"): Promise<string[]> {
   const bucket = original.copy(), folder = bucket.names()[0]?.split("/")[0] ?? "none";
   const contents: string[] = [];
-  for (const listed of await listMoments(bucket.store(), folder)) {
+  for (const listed of await listRestorePoints(bucket.store(), folder)) {
     contents.push(await valuesOf(bucket, { folder, listed, name }));
   }
   return contents;
@@ -77,10 +77,10 @@ async function contentsOf(original: SimBucket, name = "t"): Promise<string[]> {
 
 async function valuesOf(
   bucket: SimBucket,
-  { folder, listed, name }: { folder: string; listed: ListedMoment; name: string },
+  { folder, listed, name }: { folder: string; listed: ListedRestorePoint; name: string },
 ): Promise<string> {
   const source = { store: bucket.store(), crc32c };
-  const moment = await readMoment(source, listed.name);
+  const moment = await readRestorePoint(source, listed.name);
   const place = moment.partitions.find((partition) => partition.name === name);
   if (place === undefined) return "none";
   const state = await readStateBefore(source, { folder, moment });
@@ -148,7 +148,7 @@ Deno.test("Backup: a moment has all that was acknowledged, and an idle cluster w
   assert.deepEqual(requests.filter((kind) => !["get", "head", "list"].includes(kind)), []);
   assert.ok(requests.length < 20 * 6, `${requests.length} requests`);
   for (const { node } of cluster.machines) {
-    assert.ok(node!.inspect().backup!.behindMs < 3 * EVERY_MS);
+    assert.ok(node!.inspect().backup!.backupLagMs < 3 * EVERY_MS);
   }
   cluster.finish();
 });
@@ -182,7 +182,7 @@ Deno.test("Backup: no moment is written while an upload fails, and nothing is sk
   bucket.intercept = () => "refused";
   await write(7);
   await clock.runFor(30 * EVERY_MS);
-  assert.ok(inspect().backup!.behindMs > 35 * EVERY_MS);
+  assert.ok(inspect().backup!.backupLagMs > 35 * EVERY_MS);
   // Each write is done, and nobody hears of it.
   bucket.intercept = ({ kind }) => kind === "put" ? "lost" : undefined;
   await backedUp();
@@ -239,7 +239,7 @@ Deno.test("Backup: a large topic that joins it is silent, and the others have th
   await write(1);
   await clock.runFor(8000);
   assert.deepEqual([await newest(), inspect().backup!.silent], ["partial 400", ["large"]]);
-  assert.ok(inspect().backup!.behindMs > 8000);
+  assert.ok(inspect().backup!.backupLagMs > 8000);
   await until(() => inspect().backup!.silent.length === 0);
   assert.equal(await newest("large"), upTo(400));
   await mustAllBeComplete(bucket, "large");
@@ -428,10 +428,10 @@ Deno.test("Backup: a message that the bucket lacks replaces no value, and check 
   cluster.finish();
 });
 
-Deno.test("Backup: $cursors is compacted without the bucket, and no restore point has a part of it", async () => {
+Deno.test("Backup: $offsets is compacted without the bucket, and no restore point has a part of it", async () => {
   const cluster = await setUp("cursors without bucket", "", { silentMs: 2000 });
   const { backedUp, bucket, clock, inspect, until, write } = cluster;
-  const cursors = () => inspect().metadata.partitions.get(CURSORS_TOPIC)!;
+  const cursors = () => inspect().metadata.partitions.get(INTERNAL_OFFSETS_TOPIC)!;
   await write(20);
   const kafka = await cluster.connectKafka();
   assert.equal(await kafka.commit("old", { partition: "t", offset: 1 }), "NONE");
@@ -444,7 +444,7 @@ Deno.test("Backup: $cursors is compacted without the bucket, and no restore poin
   await until(() => cursors().segments[0]!.generation > 0);
   await clock.runFor(15_000);
   assert.match(`${inspect().backup!.error}`, /cursors could not be uploaded/);
-  const moments = await listMoments(bucket.copy().store(), bucket.names()[0]!.split("/")[0]!);
+  const moments = await listRestorePoints(bucket.copy().store(), bucket.names()[0]!.split("/")[0]!);
   assert.deepEqual(moments.filter(({ isWhole }) => !isWhole), []);
   bucket.intercept = () => undefined;
   await backedUp();
@@ -458,7 +458,7 @@ Deno.test("Backup: a round that stood still for too long leaves no moment", asyn
   bucket.intercept = ({ kind, name }) => {
     if (held !== undefined || kind !== "put" || !name.includes("/moments/")) return;
     held = name;
-    return new Promise((resolve) => clock.after(SWEEPS.roundMsMax, () => resolve(undefined)));
+    return new Promise((resolve) => clock.after(SWEEPS.cycleMsMax, () => resolve(undefined)));
   };
   await write(1);
   await until(() => held !== undefined);

@@ -7,9 +7,9 @@ import {
   decodeBatchHeader,
   type Message,
   readMessages,
-} from "../../server/messages/mod.ts";
+} from "../../server/records/mod.ts";
 import { openSegmentOf } from "../../server/metadata/mod.ts";
-import { producedBatch } from "../helpers/messages/mod.ts";
+import { producedBatch } from "../helpers/records/mod.ts";
 import { SeededRandom } from "./world/mod.ts";
 
 /** Produces a batch, and returns the offset of its first message. */

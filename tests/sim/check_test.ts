@@ -5,10 +5,10 @@
  */
 
 import assert from "node:assert/strict";
-import { isReleased, totalSegmentsOf } from "../../server/metadata/mod.ts";
+import { isOffloaded, totalSegmentsOf } from "../../server/metadata/mod.ts";
 import { problemLine, problemsOf } from "../../server/reports/mod.ts";
 import { backupProblems } from "../../server/reports/backup_problems.ts";
-import { producedBatch } from "../helpers/messages/mod.ts";
+import { producedBatch } from "../helpers/records/mod.ts";
 import { setUp as setUpQueues } from "./queues/directed.ts";
 import type { Shape } from "./shape.ts";
 
@@ -28,7 +28,7 @@ async function setUp(seed: string, settings: string, shape: Partial<Shape>) {
         await call((broker) => broker.openAppends().append(name, producedBatch({ values: ["x"] })));
       }
     },
-    released: () => totalSegmentsOf({ segments: cluster.partition().segments.filter(isReleased) }),
+    released: () => totalSegmentsOf({ segments: cluster.partition().segments.filter(isOffloaded) }),
     /** One line for each problem, with its severity. */
     check: () =>
       call(async (broker) => {

@@ -11,7 +11,7 @@ import { CLIENT_PORT } from "./machine.ts";
 
 const CONNECT_TIMEOUT_MS = 1000;
 /** A client that waits longer for a response closes its connection. */
-const ANSWER_TIMEOUT_MS = 12_000;
+const RESPONSE_TIMEOUT_MS = 12_000;
 const DECODER = new TextDecoder();
 
 /** The connection ended. The request may or may not have been executed. */
@@ -66,7 +66,7 @@ export class SimClient {
     const writer = this.#gathered ?? new RequestWriter();
     write(writer);
     return new Promise((resolve, reject) => {
-      const timer = this.#clock.after(ANSWER_TIMEOUT_MS, () => this.close());
+      const timer = this.#clock.after(RESPONSE_TIMEOUT_MS, () => this.close());
       this.#waiting.push({
         resolve: (answer) => {
           timer.cancel();

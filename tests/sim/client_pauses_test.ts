@@ -8,16 +8,16 @@
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../client/mod.ts";
 import { CLIENTS_MOVE_MS } from "../../server/common/mod.ts";
-import { CURSORS_TOPIC } from "../../server/cursors/mod.ts";
+import { INTERNAL_OFFSETS_TOPIC } from "../../server/features/groups/offsets/mod.ts";
 import { openSegmentOf } from "../../server/metadata/mod.ts";
 import {
-  HURRIED_FOR_MS,
-  HURRIED_WAIT_MS,
+  POST_FAILOVER_PERIOD_MS,
+  POST_FAILOVER_WAIT_MS,
   LISTED_MS,
   SUCCESSOR_MS_MAX,
 } from "../../server/partitions/mod.ts";
-import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
-import { producedBatch } from "../helpers/messages/mod.ts";
+import { ERROR_CODES } from "../../server/protocols/kafka/codec/mod.ts";
+import { producedBatch } from "../helpers/records/mod.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
 import { sleep } from "../../world/mod.ts";
 import { type DirectedCluster, startedCluster, STEP_MS_MAX } from "./directed_cluster.ts";
@@ -108,7 +108,7 @@ Deno.test("A node that stops closes a Kafka producer's connection between two re
   const { clock, machines } = cluster;
   const first = await connect(cluster, machines[0]!);
   await clock.settle(first.ask("FindCoordinator", 3, { key: "g" }));
-  const stopping = leaderOf(cluster, CURSORS_TOPIC);
+  const stopping = leaderOf(cluster, INTERNAL_OFFSETS_TOPIC);
   const producer = await connect(cluster, stopping);
   const index = [0, 1, 2].find((i) => leaderOf(cluster, i === 0 ? "t" : `t/${i}`) === stopping)!;
   const topicData = [{ name: "t", partitionData: [{ index, records: producedBatch() }] }];
@@ -142,7 +142,7 @@ Deno.test("Kafka clients that ask who leads right after a kill are told the succ
   const first = await connect(cluster, machines[0]!);
   await clock.settle(first.ask("FindCoordinator", 3, { key: "g" }));
   await clock.runFor(1000);
-  const killed = leaderOf(cluster, CURSORS_TOPIC);
+  const killed = leaderOf(cluster, INTERNAL_OFFSETS_TOPIC);
   const other = machines.find((machine) => machine !== killed)!;
   const clients = [];
   for (let i = 0; i < 3; i++) clients.push(await connect(cluster, other));
@@ -191,8 +191,8 @@ for (const end of ["kill", "stop"] as const) {
     await clock.runFor(10);
     leaderOf(cluster, "t")[end]();
     assert.ok((await timed(cluster, waiting))[1] < maxWaitMs / 2);
-    assert.ok((await timed(cluster, fetchAll()))[1] < 2 * HURRIED_WAIT_MS);
-    await clock.runFor(HURRIED_FOR_MS);
+    assert.ok((await timed(cluster, fetchAll()))[1] < 2 * POST_FAILOVER_WAIT_MS);
+    await clock.runFor(POST_FAILOVER_PERIOD_MS);
     assert.ok((await timed(cluster, fetchAll()))[1] >= maxWaitMs);
     cluster.finish();
   });

@@ -7,7 +7,7 @@ import {
 } from "../../client/errors.ts";
 import type { OffsetRange, TailOptions, WalrusClient } from "../../client/mod.ts";
 import { sleep } from "../../world/mod.ts";
-import { keyedBatch, RECORDED_MESSAGES, recordedBatches } from "../helpers/messages/mod.ts";
+import { keyedBatch, RECORDED_MESSAGES, recordedBatches } from "../helpers/records/mod.ts";
 import { metricValue } from "../helpers/metric_value.ts";
 import { clientCluster, valuesOf } from "./client_cluster.ts";
 import { sendHttp } from "./http_client.ts";

@@ -5,12 +5,12 @@ import {
   decodeBatchHeader,
   kafkaRecordsOf,
   messagesOf,
-  Unpacking,
-} from "../../server/messages/mod.ts";
+  DecompressionBudget,
+} from "../../server/records/mod.ts";
 import { compactionProblems } from "../../server/reports/mod.ts";
-import { MergedReader } from "../../server/sessions/http/merged_reader.ts";
-import { KeyIndex } from "../../server/tables/key_index.ts";
-import { keyedBatch } from "../helpers/messages/mod.ts";
+import { MergedReader } from "../../server/protocols/http/merged_reader.ts";
+import { KeyIndex } from "../../server/features/compaction/key_lookup/key_index.ts";
+import { keyedBatch } from "../helpers/records/mod.ts";
 import { startedCluster } from "./directed_cluster.ts";
 
 const ENCODER = new TextEncoder();
@@ -222,7 +222,7 @@ Deno.test("HTTP passes a long gap in a few reads, in both directions", async () 
         isBackward,
         filter: null,
         turns: clock.turns,
-        unpacking: new Unpacking(clock),
+        unpacking: new DecompressionBudget(clock),
       });
       const found: number[] = [];
       for (let read; (read = await reader.next()) !== null;) found.push(read.offset);

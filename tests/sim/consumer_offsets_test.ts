@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { CURSORS_TOPIC } from "../../server/cursors/mod.ts";
-import { readMessages } from "../../server/messages/mod.ts";
-import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
+import { INTERNAL_OFFSETS_TOPIC } from "../../server/features/groups/offsets/mod.ts";
+import { readMessages } from "../../server/records/mod.ts";
+import { ERROR_CODES } from "../../server/protocols/kafka/codec/mod.ts";
 import { startedCluster, STEP_MS_MAX } from "./directed_cluster.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
 
@@ -37,7 +37,7 @@ async function setUp() {
     }
     return found;
   };
-  const topic = () => machines[0]!.node!.inspect().metadata.partitions.get(CURSORS_TOPIC)!;
+  const topic = () => machines[0]!.node!.inspect().metadata.partitions.get(INTERNAL_OFFSETS_TOPIC)!;
   const commit = async (offset: number) =>
     assert.equal(await clock.settle(client.commit("g", { partition: "t", offset })), "NONE");
   return { ...cluster, commit, fill, kafka, read, topic };

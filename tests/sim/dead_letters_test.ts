@@ -7,9 +7,9 @@
 import assert from "node:assert/strict";
 import { MemoryBudget, MemoryPool, NO_QUOTA } from "../../server/common/mod.ts";
 import { ConnectionAppends } from "../../server/partitions/mod.ts";
-import { BatchReader } from "../../server/messages/records.ts";
-import { LETTER_COPY_SETTING, LETTER_TOPIC_SETTING } from "../../server/metadata/mod.ts";
-import { keyedBatch } from "../helpers/messages/mod.ts";
+import { BatchReader } from "../../server/records/records.ts";
+import { DEAD_LETTER_COPY_SETTING, DEAD_LETTER_TOPIC_SETTING } from "../../server/metadata/mod.ts";
+import { keyedBatch } from "../helpers/records/mod.ts";
 import { QUEUE, setUp as setUpQueues } from "./queues/directed.ts";
 
 /** Longer than the backoff after which a report names the problem, milliseconds. */
@@ -34,9 +34,9 @@ async function setUp(seed: string) {
   return {
     ...cluster,
     grant: (...right: Parameters<typeof rights>) =>
-      call(({ users }) => users.changeRights("eve", { add: rights(...right) })),
+      call(({ users }) => users.alterAcls("eve", { add: rights(...right) })),
     revoke: (...right: Parameters<typeof rights>) =>
-      call(({ users }) => users.changeRights("eve", { remove: rights(...right) })),
+      call(({ users }) => users.alterAcls("eve", { remove: rights(...right) })),
     /** `user`: `null` for the cluster's owner. */
     choose: (user: string | null, setting: string, value: string | null) =>
       call(({ queues }) => queues.configure("q", { [setting]: value }, { chooser: user })),
@@ -60,7 +60,7 @@ Deno.test("Dead letters wait while the user who chose their topic may not read t
   );
   const refused = /^0 .*eve has chosen topic dlq.mine .* may not read t/;
   await grant("write", "dlq.mine");
-  await choose("eve", LETTER_TOPIC_SETTING, "dlq.mine");
+  await choose("eve", DEAD_LETTER_TOPIC_SETTING, "dlq.mine");
   await configure("share.delivery.count.limit", "2");
   await rejectOne();
   assert.match(await outcome(), refused);
@@ -75,7 +75,7 @@ Deno.test("Dead letters wait while the user who chose their topic may not read t
   await call(({ users }) => users.remove("eve"));
   await rejectOne();
   assert.match(await outcome(), /^1 .*eve has chosen/);
-  await choose(null, LETTER_TOPIC_SETTING, "dlq.mine");
+  await choose(null, DEAD_LETTER_TOPIC_SETTING, "dlq.mine");
   assert.equal(await outcome(), "2 null");
   finish();
 });
@@ -83,19 +83,19 @@ Deno.test("Dead letters wait while the user who chose their topic may not read t
 Deno.test("Dead letters wait if copies were switched on by a user who may not read them", async () => {
   const { call, choose, finish, outcome, rejectOne } = await setUp("copy");
   const refused = /^0 .*eve has chosen copies/;
-  await choose(null, LETTER_COPY_SETTING, "false");
-  await choose("eve", LETTER_COPY_SETTING, "true");
+  await choose(null, DEAD_LETTER_COPY_SETTING, "false");
+  await choose("eve", DEAD_LETTER_COPY_SETTING, "true");
   await rejectOne();
   assert.match(await outcome(), refused);
-  await choose("eve", LETTER_COPY_SETTING, null);
+  await choose("eve", DEAD_LETTER_COPY_SETTING, null);
   assert.match(await outcome(), refused);
   assert.deepEqual(await call(({ queues }) => queues.configured()), []);
-  await choose(null, LETTER_COPY_SETTING, null);
+  await choose(null, DEAD_LETTER_COPY_SETTING, null);
   assert.equal(await outcome(), "1 null");
 
   // A user who only undoes their own choice leaves nothing behind.
-  await choose("eve", LETTER_COPY_SETTING, "false");
-  await choose("eve", LETTER_COPY_SETTING, null);
+  await choose("eve", DEAD_LETTER_COPY_SETTING, "false");
+  await choose("eve", DEAD_LETTER_COPY_SETTING, null);
   await rejectOne();
   assert.equal(await outcome(), "2 null");
   finish();

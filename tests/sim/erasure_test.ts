@@ -6,7 +6,7 @@
  */
 
 import assert from "node:assert/strict";
-import { parseMomentName } from "../../server/bucket/mod.ts";
+import { parseRestorePointName } from "../../server/features/backup/mod.ts";
 import { sleep } from "../../world/mod.ts";
 import type { BackgroundJobReport } from "../../server/common/mod.ts";
 import { BackedUpSite } from "./bucket/backed_up_site.ts";
@@ -37,7 +37,7 @@ class ErasureSite extends BackedUpSite {
         clockRates: [],
         keyBytes: 1e6,
         bucket: { everyMs: 300, keepMs: 600 },
-        bucketBounds: { roundMsMax: 600, sweepEveryMs: 600, blockBytes: 300 },
+        bucketBounds: { cycleMsMax: 600, sweepEveryMs: 600, blockBytes: 300 },
       },
     });
     this.clients.isCalm = true;
@@ -102,7 +102,7 @@ class ErasureSite extends BackedUpSite {
 
   /** Restores the oldest and the newest restore point, and compares them with all that clients were told. */
   async restoreEach(): Promise<void> {
-    const times = this.bucket.names().flatMap((name) => parseMomentName(name)?.timeMs ?? []);
+    const times = this.bucket.names().flatMap((name) => parseRestorePointName(name)?.timeMs ?? []);
     for (const timeMs of new Set([times[0]!, times.at(-1)!])) {
       assert.ok(await this.restore({ at: () => timeMs }));
     }

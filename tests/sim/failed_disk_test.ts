@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { UNREACHABLE_MS } from "../../server/placement/mod.ts";
-import { SILENT_DISK_MS } from "../../server/replication/leader/mod.ts";
+import { UNREACHABLE_MS } from "../../server/cluster/placement/mod.ts";
+import { DISK_STALL_MS } from "../../server/replication/leader/mod.ts";
 import { directedCluster, ENTRIES_PER_SEGMENT, startedCluster } from "./directed_cluster.ts";
 
 /** A failover takes about a second. */
@@ -74,7 +74,7 @@ Deno.test("When the disk of a segment's leader hangs, appends are answered and a
   const { leader } = machines[2]!.node!.inspect().metadata.partitions.get("t")!.segments[0]!;
   machines[leader - 1]!.drive.latencyMs = { min: HANGING_MS, max: HANGING_MS };
   assert.equal(await ask("PUT t value"), "OK");
-  await clock.runFor(SILENT_DISK_MS + TAKEN_OVER_AFTER_MS);
+  await clock.runFor(DISK_STALL_MS + TAKEN_OVER_AFTER_MS);
   assert.equal(await ask("PUT t value"), "OK");
   // The node still gets segments to lead, and hands them over.
   for (let i = 0; i < 6 * ENTRIES_PER_SEGMENT; i++) {
@@ -121,7 +121,7 @@ Deno.test("A node whose disk hangs hands on at once what it is given after other
   }
   for (const host of ["n2", "n3"]) {
     const ask = await cluster.connect(host);
-    const noticedMs = clock.nowMs() + SILENT_DISK_MS;
+    const noticedMs = clock.nowMs() + DISK_STALL_MS;
     for (let i = 0; i < 50 * ENTRIES_PER_SEGMENT; i++) {
       const fromMs = clock.nowMs();
       const answer = await ask(`PUT t value ${i}`);
@@ -137,11 +137,11 @@ Deno.test("A node that lost unsynced entries counts as uncertain, even if it res
   const cluster = await startedCluster("a disk that was not synced", {
     shape: { durability: "none" },
   });
-  const { ask: askFirst, clock, machines, network, shape } = cluster;
-  assert.equal(await askFirst("REGISTER t"), "OK");
+  const { ask: queryFirstPass, clock, machines, network, shape } = cluster;
+  assert.equal(await queryFirstPass("REGISTER t"), "OK");
   assert.equal(machines[0]!.node!.inspect().metadata.partitions.get("t")!.segments[0]!.leader, 1);
   network.cut("n1", "n3"); // only nodes 1 and 2 get it
-  assert.equal(await askFirst("PUT t value"), "OK");
+  assert.equal(await queryFirstPass("PUT t value"), "OK");
   machines[1]!.crash("lost");
   machines[0]!.kill();
   network.healAll();

@@ -12,7 +12,7 @@ import assert from "node:assert/strict";
 import { decodeMessage, type Message } from "../../raft/mod.ts";
 import { LEASE_MS } from "../../server/common/mod.ts";
 import { openSegmentOf, type SegmentInfo } from "../../server/metadata/mod.ts";
-import { STANDSTILL_MS } from "../../server/placement/mod.ts";
+import { PROCESS_PAUSE_MS } from "../../server/cluster/placement/mod.ts";
 import { FRAME_HEADER_BYTES } from "../../server/rpc/frame.ts";
 import { SimClient } from "./client.ts";
 import { type DirectedCluster, startedCluster, STEP_MS_MAX } from "./directed_cluster.ts";
@@ -20,7 +20,7 @@ import { SimKafkaClient } from "./kafka_client.ts";
 import type { Machine } from "./machine.ts";
 import { framesIn, joinFrames } from "./rpc_tap.ts";
 import type { Fetched } from "./fetched.ts";
-import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
+import { ERROR_CODES } from "../../server/protocols/kafka/codec/mod.ts";
 
 /** With the sign, a partition takes messages again within this time, in milliseconds. No timeout is so short. */
 const QUICK_MS = 150;
@@ -211,7 +211,7 @@ export const SITUATIONS = {
     return scene;
   }],
 
-  lateAnswer: ["The answer to an earlier question doesn't confirm an end", async (seed) => {
+  lateResponse: ["The answer to an earlier question doesn't confirm an end", async (seed) => {
     const scene = await Scene.of(seed, "follows");
     const { leader: { host, nodeId }, cluster: { network }, otherHosts } = scene;
     for (const other of otherHosts) network.cut(other, host);
@@ -342,7 +342,7 @@ export const SITUATIONS = {
       }
       if (seed % 2 === 0) await scene.wait(60_000);
       scene.leader.pause();
-      const limitMs = seed % 2 === 0 ? STANDSTILL_MS : 1000;
+      const limitMs = seed % 2 === 0 ? PROCESS_PAUSE_MS : 1000;
       assertWithin(await scene.until(() => scene.isTakenOver), limitMs - 250, limitMs + QUICK_MS);
       return scene;
     },

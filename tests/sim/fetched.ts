@@ -4,9 +4,9 @@
  * @module
  */
 
-import { batchesIn, decodeBatchHeader, readMessages } from "../../server/messages/mod.ts";
-import type { FetchedPartition } from "../../server/sessions/kafka/client/mod.ts";
-import { ERROR_CODES, type ErrorName } from "../../server/sessions/kafka/codec/mod.ts";
+import { batchesIn, decodeBatchHeader, readMessages } from "../../server/records/mod.ts";
+import type { FetchedPartition } from "../../server/protocols/kafka/client/mod.ts";
+import { ERROR_CODES, type ErrorName } from "../../server/protocols/kafka/codec/mod.ts";
 
 const DECODER = new TextDecoder();
 const ERROR_NAMES: ReadonlyMap<number, keyof typeof ERROR_CODES> = new Map(

@@ -8,7 +8,7 @@
 import { sleep } from "../../world/mod.ts";
 import type { SimClock, SimNetwork } from "./world/mod.ts";
 import { SimClient } from "./client.ts";
-import type { KnownTopicEnds } from "./known_topic_ends.ts";
+import type { KnownHighWatermarks } from "./known_high_watermarks.ts";
 import type { Machine } from "./machine.ts";
 import { OffsetReader } from "./offset_reader.ts";
 import type { Shape } from "./shape.ts";
@@ -31,7 +31,7 @@ export interface FinalReadersParts {
   network: SimNetwork;
   shape: Shape;
   transcript: Transcript;
-  knownEnds: KnownTopicEnds;
+  knownHighWatermarks: KnownHighWatermarks;
   machines: readonly Machine[];
   workload: Workload;
   bornAt: (host: string, topic: string) => number;
@@ -122,7 +122,7 @@ export class FinalReaders {
       const status = fetched?.status, isOutOfRange = status === "OFFSET_OUT_OF_RANGE";
       if (status !== "records") await sleep(this.#parts.clock, 20);
       // Entries that retention doesn't cover can be trimmed at any time.
-      const isTrimmed = isOutOfRange && offset < this.#parts.knownEnds.firstOf(topic);
+      const isTrimmed = isOutOfRange && offset < this.#parts.knownHighWatermarks.firstOf(topic);
       if (fetched === null || isTrimmed) return await this.#readThrough(reader, { topic, machine });
       if (status === "end" || isOutOfRange) {
         this.#parts.onFailure(`${topic} goes from ${first} to ${next}, and ${offset} is ${status}`);

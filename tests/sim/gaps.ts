@@ -9,13 +9,13 @@
  */
 
 import assert from "node:assert/strict";
-import { addGap } from "../../server/compaction/cleaner.ts";
+import { addGap } from "../../server/features/compaction/cleaner.ts";
 import { FIRST_OFFSETS, importTopic, LARGE_GAPS } from "./large_offsets.ts";
 import type { SegmentInfo } from "../../server/metadata/mod.ts";
-import { batchesIn, decodeBatchHeader, readMessages } from "../../server/messages/mod.ts";
+import { batchesIn, decodeBatchHeader, readMessages } from "../../server/records/mod.ts";
 import { RecordBatchBuilder } from "../../storage/mod.ts";
 import { print } from "../../world/real/mod.ts";
-import { producedBatch } from "../helpers/messages/mod.ts";
+import { producedBatch } from "../helpers/records/mod.ts";
 import { type DirectedCluster, directedCluster, STEP_MS_MAX } from "./directed_cluster.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
 import { SeededRandom } from "./world/mod.ts";

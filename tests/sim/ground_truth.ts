@@ -12,7 +12,7 @@
 import {
   type Change,
   type Command,
-  firstOffsetOf,
+  logStartOffsetOf,
   isFolded,
   MetadataState,
   type PartitionInfo,
@@ -128,7 +128,7 @@ export class GroundTruth {
   }
 
   /** The offset after the last committed entry of a topic. */
-  committedEndOf(topic: string): number {
+  highWatermarkOf(topic: string): number {
     const open = this.currentOf(topic)?.segments.at(-1);
     return open ? open.baseOffset + open.committed.entries : 0;
   }
@@ -173,14 +173,14 @@ export class GroundTruth {
     this.#lives.set(name, lives);
     const topic = this.state.partitions.get(name);
     const current = lives.findLast(({ isCurrent }) => isCurrent);
-    if (current && current.born !== topic?.bornSegment) {
+    if (current && current.born !== topic?.topicEpoch) {
       current.isCurrent = false;
       this.#deleted++;
     }
     if (topic === undefined) return;
     let life = this.currentOf(name);
     if (life === undefined) {
-      life = { topic: name, born: topic.bornSegment, segments: [], isCurrent: true };
+      life = { topic: name, born: topic.topicEpoch, segments: [], isCurrent: true };
       lives.push(life);
     }
     // Only the last two segments can have changed.
@@ -216,23 +216,23 @@ export class GroundTruth {
 
   #lookAtFirst(topic: PartitionInfo): void {
     const first = topic.segments[0]!.number;
-    const before = this.#firstLeft.get(topic.name) ?? topic.bornSegment;
+    const before = this.#firstLeft.get(topic.name) ?? topic.topicEpoch;
     this.#firstLeft.set(topic.name, first);
     if (first < before) {
       this.#options.onFailure(
         `${topic.name} begins at segment ${first}, but was trimmed up to ${before}`,
       );
     }
-    const from = Math.max(before, topic.bornSegment);
+    const from = Math.max(before, topic.topicEpoch);
     if (first <= from) return;
     // Segments without entries are dropped at any time.
     const removed = this.currentOf(topic.name)!.segments.slice(
-      from - topic.bornSegment,
-      first - topic.bornSegment,
+      from - topic.topicEpoch,
+      first - topic.topicEpoch,
     ).filter(({ count }) => count !== 0);
     if (removed.length === 0) return;
     this.#trimmed += removed.length;
-    this.#options.onTrim({ topic, firstOffset: firstOffsetOf(topic), removed });
+    this.#options.onTrim({ topic, firstOffset: logStartOffsetOf(topic), removed });
   }
 
   #append(event: TraceEvent & { kind: "append" }): void {

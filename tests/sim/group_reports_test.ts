@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { ResetTarget } from "../../server/common/report_types.ts";
-import { CURSORS_TOPIC } from "../../server/cursors/mod.ts";
+import { INTERNAL_OFFSETS_TOPIC } from "../../server/features/groups/offsets/mod.ts";
 import { startedCluster } from "./directed_cluster.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
 
@@ -23,7 +23,7 @@ Deno.test("Any node reports groups, and moves and deletes those without members"
   assert.equal(await kafka.commit("old.cursor", { partition: "t", offset: 0 }), "NONE");
 
   const coordinator = machines.find(({ nodeId }) =>
-    machines[0]!.node!.inspect().metadata.partitions.get(CURSORS_TOPIC)!.segments.at(-1)!.leader ===
+    machines[0]!.node!.inspect().metadata.partitions.get(INTERNAL_OFFSETS_TOPIC)!.segments.at(-1)!.leader ===
       nodeId
   )!;
   const consumer = await clock.settle(

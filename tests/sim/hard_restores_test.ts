@@ -7,7 +7,7 @@
 import assert from "node:assert/strict";
 import type { Broker, ClusterBroker } from "../../server/broker/mod.ts";
 import { parseSettings, ProducerFencedError } from "../../server/common/mod.ts";
-import { messagesOf } from "../../server/messages/mod.ts";
+import { messagesOf } from "../../server/records/mod.ts";
 import { isLossy, TOPIC_SETTINGS } from "../../server/metadata/mod.ts";
 import {
   Backup,
@@ -17,11 +17,11 @@ import {
   restore,
   type RestorePlan,
   wantedOf,
-} from "../../server/restore/mod.ts";
-import type { ProducerEpoch } from "../../server/transactions/transactional_id.ts";
+} from "../../server/features/backup/restore/mod.ts";
+import type { ProducerEpoch } from "../../server/features/transactions/transactional_id.ts";
 import { crc32cByTables as crc32c } from "../../storage/mod.ts";
 import type { Disk } from "../../world/mod.ts";
-import { producedBatch } from "../helpers/messages/mod.ts";
+import { producedBatch } from "../helpers/records/mod.ts";
 import { forgedSegment } from "../helpers/world/forged_objects.ts";
 import { metricValue } from "../helpers/metric_value.ts";
 import { STEP_MS_MAX } from "./directed_cluster.ts";
@@ -32,7 +32,7 @@ import { QUEUE, setUp, shareMember } from "./queues/directed.ts";
 import { bloat, LONG_HOLDER } from "./queues/storage.ts";
 import type { Shape } from "./shape.ts";
 import { SeededRandom } from "./world/mod.ts";
-import { NOBODY } from "../../server/groups/mod.ts";
+import { NOBODY } from "../../server/features/groups/mod.ts";
 import { committedOffset } from "./committed_offset.ts";
 
 const EVERY_MS = 200;
@@ -63,7 +63,7 @@ async function backedUp(seed: string, settings = "", nodes = 1, more: Partial<Sh
   };
   return {
     ...{ ...cluster, first, plan, start, write },
-    nextMoment: () => wait(3 * EVERY_MS),
+    nextRestorePoint: () => wait(3 * EVERY_MS),
     loseAll: () => machines.forEach((machine) => machine.wipe(machine === first ? null : "n1")),
     /** Returns the holes. */
     bringBack: async () => {
@@ -99,10 +99,10 @@ async function keysFrom(broker: Broker, topic: string, offset: number): Promise<
 const upTo = (end: number, first = 0) => Array.from({ length: end - first }, (_, at) => first + at);
 
 Deno.test("After a power cut at any step of a restore, a node serves everything or doesn't start", async () => {
-  const { bucket, clock, finish, first, keysFrom, loseAll, nextMoment, put, start, write } =
+  const { bucket, clock, finish, first, keysFrom, loseAll, nextRestorePoint, put, start, write } =
     await backedUp("power cuts");
   await put(18);
-  await nextMoment();
+  await nextRestorePoint();
   loseAll();
   const objects = new Map(bucket.objects), reads: number[] = [];
   for (let cutAt = 1, isDone = false; !isDone; cutAt++) {
@@ -137,9 +137,9 @@ Deno.test("After a power cut at any step of a restore, a node serves everything 
 
 Deno.test("What a backup lacks is a hole, except at the beginning, and the next backup has the same", async () => {
   const cluster = await backedUp("holes");
-  const { bringBack, bucket, call, finish, keysFrom, loseAll, nextMoment, put } = cluster;
+  const { bringBack, bucket, call, finish, keysFrom, loseAll, nextRestorePoint, put } = cluster;
   await put(20);
-  await nextMoment();
+  await nextRestorePoint();
   loseAll();
   const objectOf = (segment: number) =>
     bucket.names().find((name) => name.includes(`/segments/t~1/0/000000000${segment}-`))!;
@@ -156,7 +156,7 @@ Deno.test("What a backup lacks is a hole, except at the beginning, and the next 
     assert.deepEqual(await keysFrom(12), upTo(22, 12));
     if (isSecond) break;
     const old = objectOf(2).split("/")[0];
-    await nextMoment();
+    await nextRestorePoint();
     loseAll();
     const own = (await cluster.clock.settle(bucket.store().folders(""))).length;
     assert.equal(own, 2);
@@ -172,8 +172,8 @@ async function restoreWithout(
   cluster: Awaited<ReturnType<typeof backedUp>>,
   ...segments: number[]
 ) {
-  const { bringBack, bucket, loseAll, nextMoment } = cluster;
-  await nextMoment();
+  const { bringBack, bucket, loseAll, nextRestorePoint } = cluster;
+  await nextRestorePoint();
   loseAll();
   const isLost = (name: string) =>
     name.includes("/tail/") ||
@@ -286,7 +286,7 @@ Deno.test("A restore takes no forged segment, by download or by copy", async () 
   const cluster = await backedUp("forged");
   const { bringBack, bucket, clock, finish, first, keysFrom, loseAll, partition, shape } = cluster;
   // So the tails have the records too.
-  for (const _ of upTo(20)) await cluster.put(1).then(cluster.nextMoment);
+  for (const _ of upTo(20)) await cluster.put(1).then(cluster.nextRestorePoint);
   await cluster.wait(10 * EVERY_MS);
   loseAll();
   for (const [segment, withIndex] of [[2, false], [3, true]] as const) {
@@ -314,9 +314,9 @@ Deno.test("A restore takes no forged segment, by download or by copy", async () 
 });
 
 Deno.test("A backup that lacks only the beginning of a partition raises the alert, too", async () => {
-  const { bringBack, bucket, finish, hasLoss, loseAll, nextMoment, put } = await backedUp("first");
+  const { bringBack, bucket, finish, hasLoss, loseAll, nextRestorePoint, put } = await backedUp("first");
   await put(12);
-  await nextMoment();
+  await nextRestorePoint();
   loseAll();
   const isLost = (name: string) => /\/tail\/|\/segments\/t~1\/0\/0+1-/.test(name);
   for (const name of bucket.names().filter(isLost)) bucket.objects.delete(name);
@@ -325,13 +325,13 @@ Deno.test("A backup that lacks only the beginning of a partition raises the aler
 });
 
 Deno.test("A lost tail object costs only its own messages", async () => {
-  const { bringBack, bucket, finish, keysFrom, loseAll, nextMoment, put } = await backedUp("tail");
+  const { bringBack, bucket, finish, keysFrom, loseAll, nextRestorePoint, put } = await backedUp("tail");
   const tails = () => bucket.names().filter((name) => name.includes("/tail/"));
   const added: string[][] = [];
   for (const _ of upTo(3)) {
     const before = tails();
     await put(1);
-    await nextMoment();
+    await nextRestorePoint();
     added.push(tails().filter((name) => !before.includes(name)));
   }
   loseAll();
@@ -346,9 +346,9 @@ Deno.test("A lost tail object costs only its own messages", async () => {
 
 Deno.test("A bucket that fails, or has archived an object, leaves no hole", async () => {
   const cluster = await backedUp("fails");
-  const { bringBack, bucket, finish, keysFrom, loseAll, nextMoment, put } = cluster;
+  const { bringBack, bucket, finish, keysFrom, loseAll, nextRestorePoint, put } = cluster;
   await put(12);
-  await nextMoment();
+  await nextRestorePoint();
   loseAll();
   for (const name of bucket.names()) if (name.includes("/tail/")) bucket.objects.delete(name);
   const name = bucket.names().find((name) => name.includes("/segments/t~1/"))!;
@@ -368,7 +368,7 @@ Deno.test("A bucket that fails, or has archived an object, leaves no hole", asyn
 });
 
 Deno.test("After a restore, taken jobs are free, and delayed ones keep their time", async () => {
-  const { bringBack, delay, finish, loseAll, nextMoment, put, report, say, take, wait } =
+  const { bringBack, delay, finish, loseAll, nextRestorePoint, put, report, say, take, wait } =
     await backedUp("queues");
   await delay(20_000, 20_001, 20_002, 20_003);
   await put(3);
@@ -376,7 +376,7 @@ Deno.test("After a restore, taken jobs are free, and delayed ones keep their tim
   assert.ok(await say("a", "accept", 4));
   // A new leader goes on with a lease that was extended.
   assert.ok(await say("a", "extend", 5));
-  await nextMoment();
+  await nextRestorePoint();
   loseAll();
   await bringBack();
   assert.deepEqual([(await take("b")).sort(), (await report()).delayed], [[5, 6], 4]);
@@ -387,7 +387,7 @@ Deno.test("After a restore, taken jobs are free, and delayed ones keep their tim
 
 Deno.test("A restore has a queue's changes, and its lists after old records were removed", async () => {
   const cluster = await backedUp("queue changes", "", 1, { maxSegmentBytes: 1e6 });
-  const { bringBack, clock, delay, finish, keysFrom, loseAll, nextMoment, partition } = cluster;
+  const { bringBack, clock, delay, finish, keysFrom, loseAll, nextRestorePoint, partition } = cluster;
   const { put, report, say, take, wait } = cluster;
   await delay(30_000, 30_001, 30_002);
   await put(1);
@@ -397,7 +397,7 @@ Deno.test("A restore has a queue's changes, and its lists after old records were
   await clock.runUntil(() => partition().segments[1]!.generation > 0, { maxMs: STEP_MS_MAX });
   assert.deepEqual(await take("a"), upTo(11, 4));
   for (const offset of [4, 6, 8, 10]) assert.ok(await say("a", "accept", offset));
-  await nextMoment();
+  await nextRestorePoint();
   loseAll();
   await bringBack();
   assert.deepEqual(await keysFrom(0), upTo(11));
@@ -408,12 +408,12 @@ Deno.test("A restore has a queue's changes, and its lists after old records were
 });
 
 Deno.test("What comes back after a week is as old as it was", async () => {
-  const { bringBack, clock, finish, keysFrom, loseAll, nextMoment, put, wait } = await backedUp(
+  const { bringBack, clock, finish, keysFrom, loseAll, nextRestorePoint, put, wait } = await backedUp(
     "ages",
     "retention_ms=10000",
   );
   await put(9);
-  await nextMoment();
+  await nextRestorePoint();
   loseAll();
   clock.jumpWall(8 * DAY_MS);
   await bringBack();
@@ -427,12 +427,12 @@ Deno.test("What comes back after a week is as old as it was", async () => {
 /** Sends the messages of the plan's only partition. */
 async function sendAll({ imports }: Broker, plan: RestorePlan, name: string): Promise<number> {
   const id = await imports.begin(name, { partitions: 1, settings: { "segment.bytes": "200" } });
-  const [planned] = plan.partitions, { hiddenBefore } = planned!.info;
+  const [planned] = plan.partitions, { deleteRecordsOffset } = planned!.info;
   // As the command does to keep the import alive.
   await imports.append(id, { partition: 0, offset: planned!.endOffset, bytes: new Uint8Array(0) });
   await readCommitted(
     plan,
-    { segments: wantedOf(planned!), hiddenBefore },
+    { segments: wantedOf(planned!), deleteRecordsOffset },
     ({ bytes, firstOffset: offset }) => imports.append(id, { partition: 0, offset, bytes }),
   );
   return id;
@@ -460,7 +460,7 @@ Deno.test("An imported topic has the settings of its original, and none of the c
 });
 
 Deno.test("A restore fences transactional producers, also those that began after the restore point", async () => {
-  const { bringBack, bucket, call, finish, loseAll, nextMoment, put } = await backedUp("fenced");
+  const { bringBack, bucket, call, finish, loseAll, nextRestorePoint, put } = await backedUp("fenced");
   const init = (name: string, known: ProducerEpoch | null = null) =>
     call((broker) =>
       (broker as ClusterBroker).transactionCalls.init(name, {
@@ -471,7 +471,7 @@ Deno.test("A restore fences transactional producers, also those that began after
     );
   await put(1);
   const early = await init("early");
-  await nextMoment();
+  await nextRestorePoint();
   bucket.intercept = ({ kind }) => kind === "put" ? "refused" : undefined;
   const late = await init("late");
   loseAll();
@@ -486,11 +486,11 @@ Deno.test("A restore fences transactional producers, also those that began after
 
 Deno.test("An imported topic appears whole, gets its replicas, and a failed import leaves nothing", async () => {
   const cluster = await backedUp("import", "", 3);
-  const { call, clock, delay, finish, first, keysFrom, nextMoment, plan, put, start } = cluster;
+  const { call, clock, delay, finish, first, keysFrom, nextRestorePoint, plan, put, start } = cluster;
   await delay(0, 0, 0);
   await put(8);
   await call((broker) => broker.deleteRecords("t", 1));
-  await nextMoment();
+  await nextRestorePoint();
   const send = (name: string) => call(async (broker) => await sendAll(broker, await plan(), name));
   const logsOf = (name: string) =>
     first.node!.inspect().store.list().filter((log) => log.name.startsWith(`segment/${name}/`));
@@ -519,7 +519,7 @@ Deno.test("An imported topic appears whole, gets its replicas, and a failed impo
     segments().filter(({ generation }) => generation > 0).length,
   );
 
-  await nextMoment();
+  await nextRestorePoint();
   cluster.loseAll();
   await cluster.bringBack();
   assert.deepEqual(await keysFrom(1, "copy"), upTo(11, 1));
@@ -528,7 +528,7 @@ Deno.test("An imported topic appears whole, gets its replicas, and a failed impo
 
 Deno.test("A moment that lacks a partition is restored only on request, and no cursor is behind its end", async () => {
   const cluster = await backedUp("silent", "", 3, { bucketBounds: { silentMs: 2000 } });
-  const { ask, call, clock, finish, first, loseAll, machines, nextMoment, plan, start, wait } =
+  const { ask, call, clock, finish, first, loseAll, machines, nextRestorePoint, plan, start, wait } =
     cluster;
   const holderOf = (name: string) =>
     first.node!.inspect().metadata.partitions.get(name)!.segments.at(-1)!.leader;
@@ -542,7 +542,7 @@ Deno.test("A moment that lacks a partition is restored only on request, and no c
     });
   await ask(`PUT ${name} saved`);
   await commit(1);
-  await nextMoment();
+  await nextRestorePoint();
   cluster.bucket.intercept = ({ from }) => from === `n${holderOf(name)}` ? "refused" : undefined;
   await ask(`PUT ${name} lost`);
   await commit(2);
@@ -608,13 +608,13 @@ Deno.test("A restore without a download reads only the object that knows the pro
 });
 
 Deno.test("A topic that was deleted and created again is restored only with a time", async () => {
-  const { ask, call, clock, finish, nextMoment, plan, put } = await backedUp("created again");
+  const { ask, call, clock, finish, nextRestorePoint, plan, put } = await backedUp("created again");
   await put(3);
-  await nextMoment();
+  await nextRestorePoint();
   await call((broker) => broker.deleteTopic("t"));
   assert.equal(await ask("REGISTER t"), "OK");
   await put(1);
-  await nextMoment();
+  await nextRestorePoint();
   const refusal = await clock.settle(plan({ topic: "t" })).then(() => "", ({ message }) => message);
   const times = /t was deleted.* has it is --at (\S+), and the new one is --at (\S+)/.exec(
     refusal,
@@ -626,10 +626,10 @@ Deno.test("A topic that was deleted and created again is restored only with a ti
 });
 
 Deno.test("A restored cluster has a secret of its own, and can rotate it", async () => {
-  const { bringBack, call, finish, loseAll, nextMoment, put } = await backedUp("secret");
+  const { bringBack, call, finish, loseAll, nextRestorePoint, put } = await backedUp("secret");
   await put(1);
   for (const _ of [1, 2]) await call((broker) => broker.rotateSecret());
-  await nextMoment();
+  await nextRestorePoint();
   loseAll();
   await bringBack();
   assert.equal((await call((broker) => broker.rotateSecret())).generation, 1);

@@ -7,18 +7,18 @@
 
 import assert from "node:assert/strict";
 import type { ClusterBroker } from "../../server/broker/mod.ts";
-import { encodeMoment, type Moment, readMoment, readStateBefore } from "../../server/bucket/mod.ts";
+import { encodeRestorePoint, type RestorePoint, readRestorePoint, readStateBefore } from "../../server/features/backup/mod.ts";
 import { decodeSnapshot, encodeSnapshot } from "../../server/metadata/mod.ts";
 import {
   Backup,
-  DamagedRestorePointError,
+  CorruptRestorePointError,
   lastCompleteBefore,
   planRestore,
   restore,
-} from "../../server/restore/mod.ts";
+} from "../../server/features/backup/restore/mod.ts";
 import { crc32cByTables as crc32c } from "../../storage/mod.ts";
 import { isObjectStoreError, MalformedError, onBrokenInvariant } from "../../world/mod.ts";
-import { producedBatch } from "../helpers/messages/mod.ts";
+import { producedBatch } from "../helpers/records/mod.ts";
 import { creation, registration, stateAfter } from "../helpers/metadata/mod.ts";
 import { renewDigest, xorPolynomial } from "../helpers/world/forged_objects.ts";
 import { testEffort } from "../helpers/world/time_budget.ts";
@@ -52,7 +52,7 @@ async function backedUp(seed: string) {
     source,
     open: () => clock.settle(open()),
     restoreAt: (atMs?: number) => clock.settle(restoreAt(atMs), { maxMs: 600_000 }),
-    nextMoment: () => cluster.wait(3 * EVERY_MS),
+    nextRestorePoint: () => cluster.wait(3 * EVERY_MS),
     named: (part: string) => bucket.names().filter((name) => name.includes(part)),
     replace: (name: string, bytes: Uint8Array) =>
       bucket.objects.set(name, { ...bucket.objects.get(name)!, bytes }),
@@ -61,18 +61,18 @@ async function backedUp(seed: string) {
 }
 
 Deno.test("A restore refuses a restore point with impossible names or numbers, and says why", async () => {
-  const { clock, finish, named, nextMoment, put, replace, restoreAt, source, stop } =
+  const { clock, finish, named, nextRestorePoint, put, replace, restoreAt, source, stop } =
     await backedUp("names");
   await put(6);
-  await nextMoment();
+  await nextRestorePoint();
   stop();
-  const name = named("/moments/").at(-1)!, genuine = await clock.settle(readMoment(source, name));
+  const name = named("/moments/").at(-1)!, genuine = await clock.settle(readRestorePoint(source, name));
   const ending = (change: object) => ({
     partitions: genuine.partitions.map((each) =>
       each.name === "t" ? { ...each, second: { ...each.second, ...change } } : each
     ),
   });
-  const cases: [Partial<Moment>, RegExp][] = [
+  const cases: [Partial<RestorePoint>, RegExp][] = [
     [
       { tails: ["tail/minutes/../../../../etc/passwd"] },
       /invalid object name: "tail\/minutes\/\.\./,
@@ -88,10 +88,10 @@ Deno.test("A restore refuses a restore point with impossible names or numbers, a
     [ending({ offset: 1 }), /has 2 offsets, and its metadata says 1/],
   ];
   for (const [change, message] of cases) {
-    replace(name, encodeMoment({ ...genuine, ...change }));
+    replace(name, encodeRestorePoint({ ...genuine, ...change }));
     await assert.rejects(restoreAt(), { name: "RestoreError", message });
   }
-  replace(name, encodeMoment(genuine));
+  replace(name, encodeRestorePoint(genuine));
   assert.deepEqual((await restoreAt()).holes, []);
   finish();
 });
@@ -104,7 +104,7 @@ Deno.test("A snapshot without an open segment is malformed, and breaks no invari
 
 Deno.test("Random changes with valid checksums end a restore with a clear error, and stop no node", async () => {
   const cluster = await backedUp("random");
-  const { bucket, call, clock, finish, named, nextMoment, put, replace, restoreAt, source } =
+  const { bucket, call, clock, finish, named, nextRestorePoint, put, replace, restoreAt, source } =
     cluster;
   await put(9);
   await cluster.take("a");
@@ -116,7 +116,7 @@ Deno.test("Random changes with valid checksums end a restore with a clear error,
   await call((broker) =>
     broker.openAppends().append("t", batch, { transactionalId, mayAdd: true })
   );
-  await nextMoment();
+  await nextRestorePoint();
   cluster.stop();
   // A restore is a process of its own, so its failed assertions are no failures of the cluster.
   finish();
@@ -135,7 +135,7 @@ Deno.test("Random changes with valid checksums end a restore with a clear error,
     replace(name, bytes);
     // As a node's sweep reads it. There a failed assertion stops the node, also if it is caught.
     const broken: Error[] = [], unsubscribe = onBrokenInvariant((error) => broken.push(error));
-    const read = readMoment(source, moment).then((moment) =>
+    const read = readRestorePoint(source, moment).then((moment) =>
       readStateBefore(source, { folder, moment })
     );
     await clock.settle(read).catch((error) => {
@@ -146,7 +146,7 @@ Deno.test("Random changes with valid checksums end a restore with a clear error,
     assert.deepEqual(broken, [], what);
     const error = await restoreAt().then(() => null, (error) => error);
     assert.ok(
-      error === null || error instanceof DamagedRestorePointError,
+      error === null || error instanceof CorruptRestorePointError,
       `${what}: ${error?.stack}`,
     );
     assert.doesNotMatch(`${error}`, /Invariant broken/, what);
@@ -157,16 +157,16 @@ Deno.test("Random changes with valid checksums end a restore with a clear error,
 });
 
 Deno.test("The newest complete restore point is offered for one that lacks an object", async () => {
-  const { bucket, clock, finish, named, nextMoment, open, put, restoreAt, stop } = await backedUp(
+  const { bucket, clock, finish, named, nextRestorePoint, open, put, restoreAt, stop } = await backedUp(
     "offer",
   );
   /** For each message, the objects that it has added, and the last restore point before it. */
   const steps: { added: string[]; beforeMs: number }[] = [];
-  await nextMoment();
+  await nextRestorePoint();
   for (let count = 0; count < 11; count++) {
     const before = bucket.names(), beforeMs = (await open()).moments.at(-1)!.timeMs;
     await put(1);
-    await nextMoment();
+    await nextRestorePoint();
     steps.push({ added: bucket.names().filter((name) => !before.includes(name)), beforeMs });
   }
   stop();

@@ -5,12 +5,12 @@
  */
 
 // Nodes load this on their first HTTP request. Simulated time would pass while it is read from disk.
-import "../../server/sessions/http/http_server.ts";
+import "../../server/protocols/http/http_server.ts";
 import { concatBytes, type Connection } from "../../world/mod.ts";
 import type { DirectedCluster } from "./directed_cluster.ts";
 import { CLIENT_PORT } from "./machine.ts";
 import { parsePartitionName } from "../../server/metadata/mod.ts";
-import type { MessagePage } from "../../server/sessions/http/messages.ts";
+import type { MessagePage } from "../../server/protocols/http/messages.ts";
 
 type Cluster = Pick<DirectedCluster, "clock" | "network">;
 

@@ -5,21 +5,21 @@
  * @module
  */
 
-import type { ApiName } from "../../server/sessions/kafka/frames.ts";
+import type { ApiName } from "../../server/protocols/kafka/frames.ts";
 import {
   KafkaConnection,
   type ReceivedResponse,
   type SentRequest,
-} from "../../server/sessions/kafka/client/mod.ts";
+} from "../../server/protocols/kafka/client/mod.ts";
 import type { SimClock, SimNetwork } from "./world/mod.ts";
 import { CLIENT_PORT } from "./machine.ts";
 import { decodeFetched, errorNameOf, type Fetched, type FetchOptions } from "./fetched.ts";
 import { parsePartitionName } from "../../server/metadata/mod.ts";
-import { ERROR_CODES, type ErrorName } from "../../server/sessions/kafka/codec/mod.ts";
+import { ERROR_CODES, type ErrorName } from "../../server/protocols/kafka/codec/mod.ts";
 
 const CONNECT_TIMEOUT_MS = 1000;
 /** A client that waits longer for a response closes its connection. */
-const ANSWER_TIMEOUT_MS = 12_000;
+const RESPONSE_TIMEOUT_MS = 12_000;
 /** In place of a timestamp in ListOffsets. */
 const LATEST = -1;
 const EARLIEST = -2;
@@ -72,7 +72,7 @@ export class SimKafkaClient {
     version: number,
     body: SentRequest<N>,
   ): Promise<ReceivedResponse<N>> {
-    const timer = this.#clock.after(ANSWER_TIMEOUT_MS, () => this.close());
+    const timer = this.#clock.after(RESPONSE_TIMEOUT_MS, () => this.close());
     try {
       return await this.#connection.ask(api, version, body);
     } finally {

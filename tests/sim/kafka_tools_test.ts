@@ -4,13 +4,13 @@ import {
   BatchReader,
   checkProducedBatch,
   messagesOf,
-} from "../../server/messages/mod.ts";
+} from "../../server/records/mod.ts";
 import { decodeSnapshot, encodeSnapshot } from "../../server/metadata/mod.ts";
-import type { SentRequest } from "../../server/sessions/kafka/client/mod.ts";
-import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
-import type { ApiName } from "../../server/sessions/kafka/frames.ts";
+import type { SentRequest } from "../../server/protocols/kafka/client/mod.ts";
+import { ERROR_CODES } from "../../server/protocols/kafka/codec/mod.ts";
+import type { ApiName } from "../../server/protocols/kafka/frames.ts";
 import { crc32cByTables } from "../../storage/mod.ts";
-import { keyedBatch } from "../helpers/messages/mod.ts";
+import { keyedBatch } from "../helpers/records/mod.ts";
 import { metricValue } from "../helpers/metric_value.ts";
 import { startedCluster } from "./directed_cluster.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
@@ -213,7 +213,7 @@ Deno.test("Settings of nodes take effect while they run: a node's own, then thos
   assert.equal(await used(), 2);
 
   const { host } = await ask("FindCoordinator", 2, { key: "g", keyType: 0 });
-  assert.equal(state().topics.get("$cursors")!.settings["retention.ms"], undefined);
+  assert.equal(state().topics.get("$offsets")!.settings["retention.ms"], undefined);
   const start = { transactionalId: "x", transactionTimeoutMs: 5001 };
   const { errorCode } = await ask("InitProducerId", 2, start, host);
   assert.equal(errorCode, ERROR_CODES.INVALID_TRANSACTION_TIMEOUT);

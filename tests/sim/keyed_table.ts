@@ -6,19 +6,19 @@
  */
 
 import type { Broker, ClusterBroker } from "../../server/broker/mod.ts";
-import type { Producer } from "../../server/transactions/mod.ts";
+import type { Producer } from "../../server/features/transactions/mod.ts";
 import {
   batchesIn,
   type Codec,
   CODECS,
   decodeBatchHeader,
   readMessages,
-} from "../../server/messages/mod.ts";
-import { firstOffsetOf, type PartitionInfo } from "../../server/metadata/mod.ts";
+} from "../../server/records/mod.ts";
+import { logStartOffsetOf, type PartitionInfo } from "../../server/metadata/mod.ts";
 import { logNameOf, targetOf, type TraceEvent } from "../../server/replication/segment/mod.ts";
-import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
+import { ERROR_CODES } from "../../server/protocols/kafka/codec/mod.ts";
 import { sleep } from "../../world/mod.ts";
-import { keyedBatch } from "../helpers/messages/mod.ts";
+import { keyedBatch } from "../helpers/records/mod.ts";
 import { administer } from "./administer.ts";
 import { type GroundTruth, recordOf } from "./ground_truth.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
@@ -144,8 +144,8 @@ export class KeyedTable {
     const { machines, onFailure } = this.#parts;
     this.#index = index;
     if (!isDone || !("partition" in command) || command.partition !== TABLE_TOPIC) return;
-    if (firstOffsetOf(this.#partition) > this.#trimmedBefore) {
-      onFailure(`${TABLE_TOPIC} begins at ${firstOffsetOf(this.#partition)}: nobody wanted that`);
+    if (logStartOffsetOf(this.#partition) > this.#trimmedBefore) {
+      onFailure(`${TABLE_TOPIC} begins at ${logStartOffsetOf(this.#partition)}: nobody wanted that`);
     }
     if (command.kind !== "replaceSegments" && command.kind !== "addReplica") return;
     const isSwap = command.kind === "replaceSegments";
@@ -191,7 +191,7 @@ export class KeyedTable {
 
   /** Whether each key has one value and no tombstone is left before the last offset. */
   #isClean(pass: Pass): boolean {
-    const end = pass.at(-1)?.committedEnd ?? 0;
+    const end = pass.at(-1)?.highWatermark ?? 0;
     const all = pass.flatMap(({ rows }) => [...rows]);
     const newest = new Map(all.map(([offset, { key }]) => [key, offset]));
     return all.length > 0 && this.#partition.compaction.rewrite === null &&
@@ -301,9 +301,9 @@ export class KeyedTable {
       }).catch(() => null);
       if (answer === null) continue;
       const offset = answer.row?.message.offset ?? null;
-      const range = { first: firstOffsetOf(this.#partition), stable: answer.stable };
-      const committedEnd = groundTruth.committedEndOf(TABLE_TOPIC);
-      this.#lookups.push({ key, offset, committedEnd, ...range });
+      const range = { first: logStartOffsetOf(this.#partition), stable: answer.stable };
+      const highWatermark = groundTruth.highWatermarkOf(TABLE_TOPIC);
+      this.#lookups.push({ key, offset, highWatermark, ...range });
     }
   }
 
@@ -369,7 +369,7 @@ export class KeyedTable {
     const { clock, groundTruth } = this.#parts;
     const pass: Answer[] = [];
     this.#passes.push(pass);
-    for (let offset = firstOffsetOf(this.#partition); !isOver();) {
+    for (let offset = logStartOffsetOf(this.#partition); !isOver();) {
       const askedMs = clock.nowMs();
       const partition = { partition: 0, fetchOffset: offset, partitionMaxBytes: 700 };
       const answer = await this.#ask(random, (client) =>
@@ -384,8 +384,8 @@ export class KeyedTable {
         continue;
       }
       const { end, rows } = this.#rowsIn(result.records!, offset, result.abortedTransactions ?? []);
-      const committedEnd = groundTruth.committedEndOf(TABLE_TOPIC);
-      pass.push({ start: offset, end, rows, askedMs, answeredMs: clock.nowMs(), committedEnd });
+      const highWatermark = groundTruth.highWatermarkOf(TABLE_TOPIC);
+      pass.push({ start: offset, end, rows, askedMs, respondedMs: clock.nowMs(), highWatermark });
       if (end === offset || end >= result.lastStableOffset) break;
       offset = end;
       await sleep(clock, random.between(0, pauseMs));

@@ -6,12 +6,12 @@
 
 import assert from "node:assert/strict";
 import { SimKafkaClient } from "./kafka_client.ts";
-import { batchesIn, decodeBatchHeader, messagesOf } from "../../server/messages/mod.ts";
+import { batchesIn, decodeBatchHeader, messagesOf } from "../../server/records/mod.ts";
 import { SeededRandom } from "./world/mod.ts";
 import { FIRST_OFFSETS, importTopic, LARGE_GAPS } from "./large_offsets.ts";
 import { WRITABLE_SEGMENT_NUMBER_MAX } from "../../server/metadata/mod.ts";
 import { limitProblems } from "../../server/reports/mod.ts";
-import { keyedBatch } from "../helpers/messages/mod.ts";
+import { keyedBatch } from "../helpers/records/mod.ts";
 import {
   type DirectedCluster,
   ENTRIES_PER_SEGMENT,
@@ -75,7 +75,7 @@ Deno.test("An import splits a large gap into segments, and refuses offsets that 
   ] as const;
   for (const [offsets, message] of refusals) {
     const refused = importTopic(cluster, { topic: "other", firstOffset: 0, offsets });
-    await assert.rejects(refused, { name: "RefusedError", message });
+    await assert.rejects(refused, { name: "RejectedError", message });
   }
   cluster.finish();
 });

@@ -5,7 +5,7 @@
  */
 
 import { RecordBatchBuilder } from "../../storage/mod.ts";
-import { keyedBatch } from "../helpers/messages/mod.ts";
+import { keyedBatch } from "../helpers/records/mod.ts";
 import type { DirectedCluster } from "./directed_cluster.ts";
 
 /** A few messages later, offsets no longer fit into 31 or 32 bits. */

@@ -7,10 +7,10 @@
 import assert from "node:assert/strict";
 import { pbkdf2Sync } from "node:crypto";
 import type { Broker } from "../../server/broker/mod.ts";
-import { NO_QUOTA, type Quota, type Right } from "../../server/common/mod.ts";
-import { credentialOfSalted, isPasswordOf } from "../../server/users/scram.ts";
+import { NO_QUOTA, type Quota, type AclBinding } from "../../server/common/mod.ts";
+import { credentialOfSalted, isPasswordOf } from "../../server/auth/scram.ts";
 import { sleep } from "../../world/mod.ts";
-import { producedBatch } from "../helpers/messages/mod.ts";
+import { producedBatch } from "../helpers/records/mod.ts";
 import { metricValue } from "../helpers/metric_value.ts";
 import { SimClient } from "./client.ts";
 import { startedCluster } from "./directed_cluster.ts";
@@ -27,7 +27,7 @@ const CREDENTIAL = credentialOfSalted(
   SALTING,
 );
 /** It may read all topics and groups, and use all transactional ids. It may write to no topic. */
-const RIGHTS: readonly Right[] = [
+const RIGHTS: readonly AclBinding[] = [
   { operation: "read", resource: "topic", name: "", isPrefix: true },
   { operation: "read", resource: "group", name: "", isPrefix: true },
   { operation: "delete", resource: "group", name: "", isPrefix: true },
@@ -52,7 +52,7 @@ export async function limitedUser(seed: string, quota: Partial<Quota>) {
     administer(({ users }) => users.put(USER, { quota: { ...NO_QUOTA, ...given } }));
   await administer(({ users }) => users.put("admin", { credentials: [CREDENTIAL] }));
   await administer(({ users }) => users.put(USER, { credentials: [CREDENTIAL] }));
-  await administer(({ users }) => users.changeRights(USER, { add: RIGHTS }));
+  await administer(({ users }) => users.alterAcls(USER, { add: RIGHTS }));
   // A node checks a new password on another thread, and simulated time doesn't wait for that. It remembers the result.
   for (let client = 0; client < machines.length;) {
     const response = http(client, "GET /v1/topics").catch(() => null);

@@ -5,7 +5,7 @@
  */
 
 import { REQUEST_BUG_MESSAGE } from "../../server/common/mod.ts";
-import * as bucketCode from "../../server/bucket/mod.ts";
+import * as bucketCode from "../../server/features/backup/mod.ts";
 import { BOOTSTRAP_WAIT_MS, type Node, type NodeConfig, startNode } from "../../server/mod.ts";
 import {
   type SegmentEvent,
@@ -304,7 +304,7 @@ export class Machine {
         messageBytes: shape.messageBytes,
         producersEveryBytes: shape.producersEveryBytes,
         ...(shape.producersEveryBytes === 300 ? {} : { earlyGroupBytes: 0 }),
-        cursorTombstoneMs: 6000,
+        offsetTombstoneMs: 6000,
         lists: { runsDelayed: 2, partBytes: 48, merged: 2 },
         ...(shape.bucketBounds && { bucket: shape.bucketBounds }),
         keyBytes: shape.keyBytes,

@@ -5,13 +5,13 @@
  * @module
  */
 
-import { batchesIn } from "../../server/messages/mod.ts";
-import type { ErrorName } from "../../server/sessions/kafka/codec/mod.ts";
+import { batchesIn } from "../../server/records/mod.ts";
+import type { ErrorName } from "../../server/protocols/kafka/codec/mod.ts";
 import { sleep } from "../../world/mod.ts";
 import type { SeededRandom, SimClock } from "./world/mod.ts";
 import type { Fetched, FetchOptions } from "./fetched.ts";
 import type { PartitionEpoch, SimKafkaClient } from "./kafka_client.ts";
-import type { KnownTopicEnds } from "./known_topic_ends.ts";
+import type { KnownHighWatermarks } from "./known_high_watermarks.ts";
 import type { Shape } from "./shape.ts";
 import type { Seen } from "./topic_history.ts";
 import type { Transcript } from "./transcript.ts";
@@ -32,7 +32,7 @@ export interface OffsetReaderParts {
   clock: SimClock;
   shape: Shape;
   transcript: Transcript;
-  knownEnds: KnownTopicEnds;
+  knownHighWatermarks: KnownHighWatermarks;
   bornAt: (host: string, topic: string) => number;
   /** Whether the node on that host has started, and doesn't stop. */
   isUp: (host: string) => boolean;
@@ -106,10 +106,10 @@ export class OffsetReader {
 
   /** Sends one Fetch request and checks the response. `null`: the connection has ended. */
   async fetch(client: SimKafkaClient, request: FetchRequest): Promise<Fetched | null> {
-    const { bornAt, isUp, knownEnds, onFailure, transcript } = this.#parts;
+    const { bornAt, isUp, knownHighWatermarks, onFailure, transcript } = this.#parts;
     const { offset, options, reader, topic, topicId = "" } = request;
-    const minBorn = bornAt(client.host, topic);
-    const knownEnd = knownEnds.endOf(topic);
+    const topicEpochMin = bornAt(client.host, topic);
+    const knownHighWatermark = knownHighWatermarks.endOf(topic);
     const wasUp = isUp(client.host);
     const fetched = await client.fetch(topic, offset, options).catch(() => null);
     const what = `Fetch ${topic} ${offset} ${JSON.stringify(options)} at ${client.host}`;
@@ -117,18 +117,18 @@ export class OffsetReader {
     if (fetched === null) return null;
     const { errorCode, status, values } = fetched;
     // What was known of a topic doesn't count after it is deleted.
-    const isKnown = knownEnd > 0 && !knownEnds.isUnclear(topic);
+    const isKnown = knownHighWatermark > 0 && !knownHighWatermarks.isUnclear(topic);
     if (status === "records") {
       this.#checkRecords(what, request, fetched);
-      this.#notes.seen.push({ topic, topicId, reader, minBorn, offset, values });
-      knownEnds.note(topic, fetched.nextOffset);
+      this.#notes.seen.push({ topic, topicId, reader, topicEpochMin, offset, values });
+      knownHighWatermarks.note(topic, fetched.nextOffset);
     } else if (status === "end") {
-      if (isKnown && offset < knownEnd) {
-        onFailure(`${what} is at the end, but the topic ends at ${knownEnd}`);
+      if (isKnown && offset < knownHighWatermark) {
+        onFailure(`${what} is at the end, but the topic ends at ${knownHighWatermark}`);
       }
     } else if (status === "OFFSET_OUT_OF_RANGE") {
-      if (isKnown && offset >= knownEnds.firstOf(topic) && offset <= knownEnd) {
-        onFailure(`${what} is out of range, but the topic ends at ${knownEnd}`);
+      if (isKnown && offset >= knownHighWatermarks.firstOf(topic) && offset <= knownHighWatermark) {
+        onFailure(`${what} is out of range, but the topic ends at ${knownHighWatermark}`);
       }
     } else if (errorCode !== 0 && wasUp && isUp(client.host)) {
       const isStale = topicId !== "" && STALE_METADATA.has(status);
@@ -138,7 +138,7 @@ export class OffsetReader {
   }
 
   #checkRecords(what: string, { offset, options, topic }: FetchRequest, fetched: Fetched): void {
-    const { knownEnds, onFailure } = this.#parts;
+    const { knownHighWatermarks, onFailure } = this.#parts;
     const { highWatermark, messages, nextOffset, records } = fetched;
     const isDense = messages.every(([at], index) => at === offset + index);
     if (messages.length === 0 || !isDense || nextOffset !== offset + messages.length) {
@@ -151,10 +151,10 @@ export class OffsetReader {
     if (nextOffset > highWatermark) {
       onFailure(`${what} returned entries beyond its high watermark ${highWatermark}`);
     }
-    const committedEnd = knownEnds.committedEndOf(topic);
-    if (!knownEnds.isUnclear(topic) && nextOffset > committedEnd) {
+    const highWatermark = knownHighWatermarks.highWatermarkOf(topic);
+    if (!knownHighWatermarks.isUnclear(topic) && nextOffset > highWatermark) {
       onFailure(
-        `${what} returned entries that are not committed: only those before ${committedEnd} are`,
+        `${what} returned entries that are not committed: only those before ${highWatermark} are`,
       );
     }
   }
@@ -164,16 +164,16 @@ export class OffsetReader {
     client: SimKafkaClient,
     topic: string,
   ): Promise<{ first: number; next: number } | null> {
-    const { knownEnds, onFailure, transcript } = this.#parts;
-    const knownEnd = knownEnds.endOf(topic);
+    const { knownHighWatermarks, onFailure, transcript } = this.#parts;
+    const knownHighWatermark = knownHighWatermarks.endOf(topic);
     const offsets = await client.offsets(topic).catch(() => "(closed)");
     const what = `ListOffsets ${topic} at ${client.host} → ${JSON.stringify(offsets)}`;
     transcript.add("offsets", what);
     if (typeof offsets === "string") return null;
-    const [first, next] = offsets, knownFirst = knownEnds.firstOf(topic);
-    const isRight = first <= next && next >= knownEnd && first <= knownFirst;
-    if (!isRight && !knownEnds.isUnclear(topic)) {
-      onFailure(`${what}, but the topic goes from ${knownFirst} to ${knownEnd}`);
+    const [first, next] = offsets, knownFirst = knownHighWatermarks.firstOf(topic);
+    const isRight = first <= next && next >= knownHighWatermark && first <= knownFirst;
+    if (!isRight && !knownHighWatermarks.isUnclear(topic)) {
+      onFailure(`${what}, but the topic goes from ${knownFirst} to ${knownHighWatermark}`);
     }
     return { first, next };
   }

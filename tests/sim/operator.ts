@@ -71,9 +71,9 @@ export class Operator {
         const via = this.#other(machine);
         // Only needed if another node has lost power meanwhile and has a torn tail. ⛔ No acknowledged entry is lost
         // even then.
-        const isGivenUp = machine.state === "refused" && clock.nowMs() > acceptLossAtMs &&
+        const isDeclaredLost = machine.state === "refused" && clock.nowMs() > acceptLossAtMs &&
           this.#others(machine).some(hasNoVote);
-        const removal = { acceptLoss: isGivenUp };
+        const removal = { acceptLoss: isDeclaredLost };
         await administer(clock, via, (broker) => broker.removeNode(machine.nodeId, removal));
         transcript.add("operator", `${machine.host} is removed at ${via.host}`);
       } catch {

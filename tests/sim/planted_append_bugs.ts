@@ -72,7 +72,7 @@ export const PLANTED_APPEND_BUGS: Readonly<Record<string, PlantedBug>> = {
     name: "certainly done nothing",
     of: "server/partitions/append/forward.ts",
     file: "server/partitions/routing/routes.ts",
-    from: "(isRead && isAnswerLost(error))",
-    to: "isAnswerLost(error)",
+    from: "(isRead && isResponseLost(error))",
+    to: "isResponseLost(error)",
   }),
 };

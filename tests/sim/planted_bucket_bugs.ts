@@ -6,16 +6,16 @@
 
 import type { Edit, PlantedBug } from "./planted_bugs.ts";
 
-const PLANNER = "server/bucket/planner.ts";
-const SURVEY = "server/bucket/survey.ts";
-const SWEEP = "server/bucket/sweep.ts";
-const UPLOADER = "server/bucket/uploader.ts";
-const CLAIMS = "server/bucket/claims.ts";
-const INSPECTION = "server/bucket/inspection.ts";
-const CLOSING = "server/restore/closing_segment.ts";
-const COORDINATOR = "server/restore/coordinator_state.ts";
-const PLAN = "server/restore/plan.ts";
-const PARTITION = "server/restore/restored_partition.ts";
+const PLANNER = "server/features/backup/planner.ts";
+const SURVEY = "server/features/backup/survey.ts";
+const SWEEP = "server/features/backup/sweep.ts";
+const UPLOADER = "server/features/backup/uploader.ts";
+const CLAIMS = "server/features/backup/claims.ts";
+const INSPECTION = "server/features/backup/inspection.ts";
+const CLOSING = "server/features/backup/restore/closing_segment.ts";
+const COORDINATOR = "server/features/backup/restore/coordinator_state.ts";
+const PLAN = "server/features/backup/restore/plan.ts";
+const PARTITION = "server/features/backup/restore/restored_partition.ts";
 
 /** `filter`: a part of the name of the test that finds it. */
 function bug(rule: string, filter: string, ...edits: Edit[]): PlantedBug {
@@ -36,8 +36,8 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "    this.#failover = new Failover({",
     to: `const { fence } = link;
       link.fence = (node, target) => fence(node, target).catch(async () => {
-        const newest = (await bucket.listMoments(objects.store, clusterId)).at(-1);
-        const { partitions } = await bucket.readMoment(objects, newest.name);
+        const newest = (await bucket.listRestorePoints(objects.store, clusterId)).at(-1);
+        const { partitions } = await bucket.readRestorePoint(objects, newest.name);
         const { bytes, second } = partitions.find(({ name }) => name === target.partition);
         const end = { length: second.position, entries: second.offset, bytes, extraBytes: 0 };
         return { ...end, isCertain: true, cursor: null, listsFrom: null, transactions: null };
@@ -45,7 +45,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
       this.#failover = new Failover({`,
   }),
   uncommittedUploaded: bug("rule 2: only committed records go there", "Rule 2:", {
-    file: "server/bucket/backup_calls.ts",
+    file: "server/features/backup/backup_calls.ts",
     from: "const { bytes, offset, position } = led.writer.committed;",
     to: "const { payloadBytes: bytes, endOffset: offset, endPosition: position } = led.writer.log;",
   }),
@@ -55,13 +55,13 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: `this.#covered.set(keyOf(name, segment.number), endIn(partition, segment));
       if (isDone) {`,
   }),
-  releasedWithoutLook: bug("rule 4: a local copy goes only after a fresh look", "Rule 4:", {
-    file: "server/bucket/tiers.ts",
+  offloadedWithoutCheck: bug("rule 4: a local copy goes only after a fresh look", "Rule 4:", {
+    file: "server/features/backup/tiers.ts",
     from: "    const { sha256 } = segment;",
-    to: `if (segment.stored) return await this.#propose({ kind: "releaseSegments", folder }, due);
+    to: `if (segment.stored) return await this.#propose({ kind: "offloadSegments", folder }, due);
       const { sha256 } = segment;`,
   }),
-  producersReleased: bug("rule 5: appends never need the bucket", "Rule 5:", {
+  producersOffloaded: bug("rule 5: appends never need the bucket", "Rule 5:", {
     file: "server/metadata/stored.ts",
     from: "  return segment.number === producersSegment ||",
     to:
@@ -93,7 +93,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "id !== null && infoOf(oldest.state, id) === undefined",
   }),
   sameIdAfterRestore: bug("rule 8: a restored cluster has a new id", "Rule 8", {
-    file: "server/restore/restore.ts",
+    file: "server/features/backup/restore/restore.ts",
     from: "if (ids.tag !== old.tag) return ids;",
     to: "identity.clusterId = plan.backup.clusterId;\n    return ids;",
   }),
@@ -142,7 +142,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     "rule 12: a claim precedes each upload",
     "running nodes that starts later",
     {
-      file: "server/bucket/uploads.ts",
+      file: "server/features/backup/uploads.ts",
       from: "    await this.#claims.claim();",
       to:
         "    if (this.#context.metadata.state.backup.claimCount === 0) await this.#claims.claim();",
@@ -185,7 +185,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     "rule 12: … and their offloading",
     "a conflict offloads nothing",
     {
-      file: "server/bucket/tiers.ts",
+      file: "server/features/backup/tiers.ts",
       from: "if (metadata.state.backup.conflict !== null) throw new ReportedError(",
       to: "if (false) throw new ReportedError(",
     },
@@ -194,18 +194,18 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     "rule 12: … and their compaction",
     "compaction of a clone",
     {
-      file: "server/bucket/new_log_upload.ts",
+      file: "server/features/backup/new_log_upload.ts",
       from: "  await new Claims(context).mustOwnFolder();",
       to: "",
     },
   ),
   batchIgnoresConflict: {
     ...bug("rule 12: … and their batches of deletions", "", {
-      file: "server/bucket/deletions.ts",
+      file: "server/features/backup/deletions.ts",
       from: "      await this.#mustBeAllowed();\n",
       to: "",
     }),
-    test: { file: "server/bucket/deletions_test.ts", filter: "no longer allowed" },
+    test: { file: "server/features/backup/deletions_test.ts", filter: "no longer allowed" },
   },
   batchNotSent: {
     ...bug("rule 7: a step of the sweep ends with its deletions", "", {
@@ -250,9 +250,9 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     "rule 13: a repair reads the blocks back",
     "a repair doesn't accept",
     {
-      file: "server/bucket/object_check.ts",
-      from: "if (!readsBlocks && await isVouchedFor(",
-      to: "if (await isVouchedFor(",
+      file: "server/features/backup/object_check.ts",
+      from: "if (!readsBlocks && await hasMatchingChecksum(",
+      to: "if (await hasMatchingChecksum(",
     },
   ),
   sampleNotRead: restorableBug("rule 13: … and changed bytes", "segments/ is changed", {
@@ -266,13 +266,13 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
       from: "    await this.#findStored(listed, findings);",
       to: "",
     }),
-    test: { file: "tests/sim/bucket/damage_test.ts", filter: "Random damage" },
+    test: { file: "tests/sim/bucket/corruption_test.ts", filter: "Random damage" },
   },
   repairNotVerified: restorableBug(
     "rule 13: only a verification ends known damage",
     "rolled back",
     {
-      file: "server/bucket/verifier.ts",
+      file: "server/features/backup/verifier.ts",
       from: "      return await this.#repair(findings)",
       to: "      await this.#record(null, missing);\n      return await this.#repair(findings)",
     },
@@ -291,7 +291,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
       await this.#ask([cursors], "second", LATER_STEP_MS);
       cursors.first = cursors.second;`,
   }),
-  queuesBySecondAnswers: bug("M1: … and so do queues", "M1: a queue", {
+  queuesBySecondPass: bug("M1: … and so do queues", "M1: a queue", {
     file: PLAN,
     from: "const { first, firstSegment, second } = answered",
     to: "const { second: first, firstSegment, second } = answered",
@@ -307,7 +307,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   unknownCommitStays: bug("M3: no commit that the topic of cursors doesn't know", "M3: a commit", {
     file: PLAN,
-    from: "  await cutUnknownCommits(partitions, { coordinator, records });",
+    from: "  await truncateUnknownCommits(partitions, { coordinator, records });",
     to: "",
   }),
   decidedCommitAborted: bug("M3: … what is open ends as that says", "M3: what is open", {
@@ -320,14 +320,14 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "of [...table?.openTransactions() ?? []]) {",
     to: "of []) {",
   }),
-  momentBeforeUploads: bug("M4: all that a moment names is in the bucket", "that is refused", {
+  restorePointBeforeUploads: bug("M4: all that a moment names is in the bucket", "that is refused", {
     file: PLANNER,
     from: "failed ??= upload;",
     to: "failed = undefined;",
   }),
   roundWithoutEnd: bug("M5: a round ends within an hour", "M5:", {
     file: PLANNER,
-    from: "- startMs > this.#context.roundMsMax;",
+    from: "- startMs > this.#context.cycleMsMax;",
     to: "- startMs > Infinity;",
   }),
   newerFormRestored: bug("M6: segments come back as they were before step 1", "M6: compaction", {
@@ -345,7 +345,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "const toldMs = await this.#bucketMs();",
     to: "const toldMs = Math.floor(clock.wallMs());",
   }),
-  timeOfFailedMoment: bug("M7: … and each moment's is a later one", "After a failed moment", {
+  timeOfFailedRestorePoint: bug("M7: … and each moment's is a later one", "After a failed moment", {
     file: PLANNER,
     from: "    this.#triedMs = timeMs;\n",
     to: "",
@@ -361,7 +361,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "note",
   }),
   producerIdKept: bug("M9: transactional ids get new producer ids", "Rule 8", {
-    file: "server/transactions/transactional_id.ts",
+    file: "server/features/transactions/transactional_id.ts",
     from:
       "    saved.producer = { producerId: moment.newProducerId(), epoch: 0 };\n    saved.previous = null;\n    this.#touch(moment);",
     to: "    saved.previous = null;\n    this.#touch(moment);",

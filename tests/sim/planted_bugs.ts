@@ -78,8 +78,8 @@ export interface Edit {
 
 const REPLICAS = "server/replication/follower/replicas.ts";
 const RECOVERY = "server/replication/recovery/recovery.ts";
-const COORDINATOR = "server/groups/coordinator.ts";
-const SEGMENT_OWNER = "server/coordination/segment_owner.ts";
+const COORDINATOR = "server/features/groups/coordinator.ts";
+const SEGMENT_OWNER = "server/features/groups/coordination/segment_owner.ts";
 const PARTITION_QUEUE = "server/partitions/append/partition_queue.ts";
 const PENDING_APPEND = "server/partitions/append/pending_append.ts";
 const TRACKER = "server/replication/leader/commit_tracker.ts";
@@ -363,7 +363,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       from: "    if (known && known.incarnation !== node.incarnation) {",
       to: "    if (known && node.incarnation === node.host) {",
     }, {
-      file: "server/membership/join.ts",
+      file: "server/cluster/membership/join.ts",
       from: "  if (known && known.incarnation !== node.incarnation) {",
       to: "  if (known && node.incarnation === cluster.clusterId) {",
     }],
@@ -433,8 +433,8 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
         "    Object.assign(partition, { gone });\n",
     }, {
       file: "server/metadata/state.ts",
-      from: "    partition.cursor = Math.max(command.cursor, firstOffsetOf(partition));\n",
-      to: "    partition.cursor = Math.max(command.cursor, firstOffsetOf(partition));\n" +
+      from: "    partition.cursor = Math.max(command.cursor, logStartOffsetOf(partition));\n",
+      to: "    partition.cursor = Math.max(command.cursor, logStartOffsetOf(partition));\n" +
         "    partition.segments.unshift(...(partition as { gone?: SegmentInfo[] }).gone ?? []);\n" +
         "    Object.assign(partition, { gone: [] });\n",
     }],
@@ -445,7 +445,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     edits: [{
       file: "server/metadata/state.ts",
       from: "if (info === undefined) return foldedRangeOf(partition, segment) === undefined;",
-      to: "if (segment > 0) return segment < partition.bornSegment;",
+      to: "if (segment > 0) return segment < partition.topicEpoch;",
     }, {
       // The checker uses the product's function, so it needs its own here.
       file: "tests/sim/replicas_checker.ts",
@@ -459,8 +459,8 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "a topic keeps what it has promised to keep",
     edits: [{
       file: "server/replication/leader/retention.ts",
-      from: "entriesLeft >= (entries ?? 0)",
-      to: "entriesLeft >= (entries ?? 0) / 2",
+      from: "messagesLeft >= (entries ?? 0)",
+      to: "messagesLeft >= (entries ?? 0) / 2",
     }],
     scenario: "retention",
   },
@@ -571,8 +571,8 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "a coordinator writes into its own segment only: what a seal refuses is not sent on",
     edits: [{
       file: SEGMENT_OWNER,
-      from: "await led.appendEntries(entries);",
-      to: `await led.appendEntries(entries).catch(async () => {
+      from: "await led.appendKeyedMessages(entries);",
+      to: `await led.appendKeyedMessages(entries).catch(async () => {
         const { sendToLeader } = await import("../partitions/append/forward.ts");
         const { ValueBatches } = await import("../messages/mod.ts");
         const { crc32cByTables: crc32c } = await import("../../storage/mod.ts");
@@ -583,14 +583,14 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     }],
     // A seal must refuse a commit whose coordinator then reaches the next one: random faults rarely do that.
     scenario: null,
-    test: { file: "tests/sim/named_cursors_test.ts", filter: "coordinator that was cut off" },
+    test: { file: "tests/sim/committed_offsets_test.ts", filter: "coordinator that was cut off" },
   },
   commitNotDurable: {
     rule: "a committed offset is as durable as a message, and is answered only then",
     edits: [{
       file: SEGMENT_OWNER,
-      from: "await led.appendEntries(entries);",
-      to: "led.appendEntries(entries).catch(() => {});",
+      from: "await led.appendKeyedMessages(entries);",
+      to: "led.appendKeyedMessages(entries).catch(() => {});",
     }],
     scenario: "groups",
   },
@@ -606,7 +606,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   generationNotChecked: {
     rule: "no commit of an old generation is accepted",
     edits: [{
-      file: "server/groups/classic_group.ts",
+      file: "server/features/groups/classic_group.ts",
       from: `const member = this.#mustFindIn(request);
     member.expiresMs = nowMs + member.sessionTimeoutMs;
     if (this.#state === "syncing") throw rebalancing();`,
@@ -629,23 +629,23 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   oldCommitsRead: {
     rule: "any node knows all commits that were acknowledged before the read",
     edits: [{
-      file: "server/cursors/cursors.ts",
-      from: "await this.refresh();\n    const found = new Map<string, CommittedPosition>();",
+      file: "server/features/groups/offsets/committed_offsets.ts",
+      from: "await this.refresh();\n    const found = new Map<string, CommittedGroupOffset>();",
       to:
-        "this.refresh().catch(() => {});\n    const found = new Map<string, CommittedPosition>();",
+        "this.refresh().catch(() => {});\n    const found = new Map<string, CommittedGroupOffset>();",
     }],
     scenario: "groups",
   },
   ownerNotChecked: {
     rule: "a member of a KIP-848 group only commits for partitions that it owns",
     edits: [{
-      file: "server/groups/consumer_group.ts",
+      file: "server/features/groups/consumer_group.ts",
       from: "if (!isAllowed) throw this.#stale(member, generation);",
       to: "if (isAllowed === null) throw this.#stale(member, generation);",
     }],
     // A member must commit late, after its partition has a new owner: few seeds of `consumerGroups` have that.
     scenario: null,
-    test: { file: "server/groups/consumer_group_test.ts", filter: "before the old one lets go" },
+    test: { file: "server/features/groups/consumer_group_test.ts", filter: "before the old one lets go" },
   },
   ...PLANTED_RAFT_BUGS,
   gapTakesNoOffsets: {
@@ -660,11 +660,11 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   gapSentToKafka: {
     rule: "a gap is never sent to a Kafka client, in no form",
     edits: [{
-      file: "server/messages/kafka_records.ts",
+      file: "server/records/kafka_records.ts",
       from: "&& reader.start < reader.end) {",
       to: "&& reader.start <= reader.end) {",
     }, {
-      file: "server/messages/kafka_records.ts",
+      file: "server/records/kafka_records.ts",
       from: "if (reader.isBlank && !isControlBatch(bytes, at)) {",
       to: "if (false) {",
     }],
@@ -673,7 +673,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   gapReadAgain: {
     rule: "a fetch that finds only a gap reads on behind it",
     edits: [{
-      file: "server/sessions/kafka/apis/fetch.ts",
+      file: "server/protocols/kafka/apis/fetch.ts",
       from: ": records.length === 0 && offset < next && next < visibleEnd;",
       to: ": false;",
     }],

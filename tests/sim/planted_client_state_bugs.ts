@@ -8,8 +8,8 @@ import type { Edit, PlantedBug } from "./planted_bugs.ts";
 
 const APPENDER = "server/replication/leader/batch_appender.ts";
 const APPENDER_TEST = "server/replication/leader/batch_appender_test.ts";
-const WRITER = "server/cursors/cursor_writer.ts";
-const COMMIT_TEST = "server/transactions/transaction_coordinator_test.ts";
+const WRITER = "server/features/groups/offsets/offset_writer.ts";
+const COMMIT_TEST = "server/features/transactions/transaction_coordinator_test.ts";
 
 function tested(rule: string, [file, filter]: [string, string], edit: Edit): PlantedBug {
   return { rule, edits: [edit], scenario: null, seedsMax: 1, test: { file, filter } };
@@ -29,15 +29,15 @@ export const PLANTED_CLIENT_STATE_BUGS: Readonly<Record<string, PlantedBug>> = {
   tableDroppedInFlight: tested(
     "a table stays while appends are in flight",
     [APPENDER_TEST, "while an append is in flight"],
-    { file: APPENDER, from: "if (!isAtRest || ", to: "if (" },
+    { file: APPENDER, from: "if (!isQuiescent || ", to: "if (" },
   ),
   tableDroppedInTransaction: tested(
     "a table stays while a transaction is open",
     [APPENDER_TEST, "keeps its table while a transaction is open"],
     {
       file: APPENDER,
-      from: "!isAtRest || control.transactions.undecidedFrom !== null",
-      to: "!isAtRest",
+      from: "!isQuiescent || control.transactions.firstUnstableOffset !== null",
+      to: "!isQuiescent",
     },
   ),
   reloadAgesProducers: tested(
@@ -56,9 +56,9 @@ export const PLANTED_CLIENT_STATE_BUGS: Readonly<Record<string, PlantedBug>> = {
   ),
   skippedCommitIsNoUse: tested(
     "each skipped commit makes its group the newest",
-    ["server/cursors/cursor_table_test.ts", "makes a name the newest"],
+    ["server/features/groups/offsets/offset_table_test.ts", "makes a name the newest"],
     {
-      file: "server/cursors/cursor_table.ts",
+      file: "server/features/groups/offsets/offset_table.ts",
       from: "!.usedAt = ++this.#uses;",
       to: "!.usedAt = this.end;",
     },

@@ -6,12 +6,12 @@
 
 import type { Edit, PlantedBug } from "./planted_bugs.ts";
 
-const COMPACTOR = "server/compaction/compactor.ts";
-const CURSOR_ENTRY = "server/cursors/cursor_entry.ts";
-const CURSOR_WRITER = "server/cursors/cursor_writer.ts";
-const CURSORS = "server/cursors/cursors.ts";
-const PLAN = "server/compaction/plan.ts";
-const RUN = "server/compaction/run.ts";
+const COMPACTOR = "server/features/compaction/compactor.ts";
+const CURSOR_ENTRY = "server/features/groups/offsets/offset_record.ts";
+const CURSOR_WRITER = "server/features/groups/offsets/offset_writer.ts";
+const CURSORS = "server/features/groups/offsets/committed_offsets.ts";
+const PLAN = "server/features/compaction/plan.ts";
+const RUN = "server/features/compaction/run.ts";
 const REWRITES = "server/metadata/rewrites.ts";
 
 function bug(rule: string, ...edits: Edit[]): PlantedBug {
@@ -25,16 +25,16 @@ function rare(rule: string, test: NonNullable<PlantedBug["test"]>, ...edits: Edi
 const rewrites = (filter: string) => ({ file: "server/metadata/rewrites_test.ts", filter });
 const situation = (filter: string) => ({ file: "tests/sim/compaction_test.ts", filter });
 const backup = (filter: string) => ({ file: "tests/sim/backup_test.ts", filter });
-const cursors = (filter: string) => ({ file: "tests/sim/named_cursors_test.ts", filter });
+const cursors = (filter: string) => ({ file: "tests/sim/committed_offsets_test.ts", filter });
 
 /** By name. */
 export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
   undecidedReplaces: rare("only decided messages replace others", {
-    file: "server/compaction/plan_test.ts",
+    file: "server/features/compaction/plan_test.ts",
     filter: "ends before what is undecided",
   }, {
     file: PLAN,
-    from: "Math.min(stableEnd, openSegmentOf(partition).baseOffset)",
+    from: "Math.min(lastStableOffset, openSegmentOf(partition).baseOffset)",
     to: "openSegmentOf(partition).baseOffset",
   }),
   unstoredReplaces: rare(
@@ -55,8 +55,8 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "header && null",
     },
   ),
-  compactedCursorsCut: rare("B3: no restore point has a part of $cursors", backup("a part of it"), {
-    file: "server/bucket/planner.ts",
+  compactedCursorsCut: rare("B3: no restore point has a part of $offsets", backup("a part of it"), {
+    file: "server/features/backup/planner.ts",
     from: "!isDue || losesKeys",
     to: "!isDue",
   }),
@@ -75,7 +75,7 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     },
   ),
   swapBeforeCopies: bug("a majority holds a new log before the swap", {
-    file: "server/compaction/new_log.ts",
+    file: "server/features/compaction/new_log.ts",
     from: "    await this.#copy();\n    const own",
     to: "    if (this.#others.length > 0) return [nodeId, ...this.#others];\n    const own",
   }),
@@ -124,7 +124,7 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
   keyWithoutTopicNumber: rare(
     "K1: a cursor's key has the number of its topic",
     cursors("late move in a deleted topic"),
-    { file: CURSOR_ENTRY, from: ".u32(partition.bornSegment)", to: ".u32(0)" },
+    { file: CURSOR_ENTRY, from: ".u32(partition.topicEpoch)", to: ".u32(0)" },
     {
       file: CURSOR_ENTRY,
       from: "{ note, offset, storedAt }: Move",
@@ -133,13 +133,13 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     {
       file: CURSOR_ENTRY,
       from: "return writer.view;",
-      to: "return writer.u32(partition.bornSegment).view;",
+      to: "return writer.u32(partition.topicEpoch).view;",
     },
     {
       file: CURSOR_ENTRY,
-      from: "const bornSegment = names.u32();",
+      from: "const topicEpoch = names.u32();",
       to:
-        "const bornSegment = names.u32() + (value ? new ByteReader(value.subarray(-4)).u32() : 0);",
+        "const topicEpoch = names.u32() + (value ? new ByteReader(value.subarray(-4)).u32() : 0);",
     },
   ),
   oldTableReadsOn: rare(
@@ -153,11 +153,11 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     { file: CURSORS, from: "openSegmentOf(this.#topic!).baseOffset", to: "0" },
   ),
   outdatedOffsetAppended: rare("a transaction's offset isn't appended behind a later one", {
-    file: "server/transactions/transaction_coordinator_test.ts",
+    file: "server/features/transactions/transaction_coordinator_test.ts",
     filter: "appends no offset behind",
   }, { file: CURSOR_WRITER, from: "stored.has(id))?", to: "stored.size < 0)?" }),
   movedCursorForgotten: rare("a cursor that has moved meanwhile isn't forgotten", {
-    file: "server/groups/coordinator_test.ts",
+    file: "server/features/groups/coordinator_test.ts",
     filter: "about to replace",
   }, { file: CURSOR_WRITER, from: "=== found.storedAt", to: ">= 0" }),
   lastTombstoneRemoved: rare(
@@ -169,15 +169,15 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     "C8: a transaction marker at the last offset stays",
     situation("ends with a transaction marker"),
     {
-      file: "server/compaction/cleaner.ts",
+      file: "server/features/compaction/cleaner.ts",
       from: "offset === lastOffset &&",
       to: "offset === -1 &&",
     },
   ),
   lastStableRecordCleaned: rare(
     "C8: the segment that ends before an open transaction isn't compacted",
-    { file: "server/compaction/plan_test.ts", filter: "ends before what is undecided" },
-    { file: PLAN, from: "stableEnd < highWatermark ? lastOffset : stableEnd", to: "highWatermark" },
+    { file: "server/features/compaction/plan_test.ts", filter: "ends before what is undecided" },
+    { file: PLAN, from: "lastStableOffset < highWatermark ? lastOffset : lastStableOffset", to: "highWatermark" },
   ),
   highestNumberKept: bug("joined segments keep the lowest number as their leader epoch", {
     file: "server/partitions/read/leader_epoch.ts",
@@ -187,15 +187,15 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
       "    (count ?? 0) > 0",
   }),
   producerKept: rare("batches of a compacted log have no producer and no transaction", {
-    file: "server/compaction/cleaner_test.ts",
+    file: "server/features/compaction/cleaner_test.ts",
     filter: "in plain batches",
   }, {
-    file: "server/messages/thinned_batch.ts",
+    file: "server/records/filtered_batch.ts",
     from: "  makePlain(batch);\n",
     to: "",
   }),
   batchEndsWithGap: bug("a batch of a compacted log ends with a message", {
-    file: "server/messages/thinned_batch.ts",
+    file: "server/records/filtered_batch.ts",
     from: "end = kept.at(-NOTED)! + 1;",
     to: "end = header.lastOffsetDelta + 1;",
   }),

@@ -8,8 +8,8 @@ import type { Edit, PlantedBug } from "./planted_bugs.ts";
 
 const ERASER = "storage/writing/eraser.ts";
 const DATA_FILES = "storage/layout/data_files.ts";
-const TAIL_ERASURE = "server/bucket/tail_erasure.ts";
-const SWEEP = "server/bucket/sweep.ts";
+const TAIL_ERASURE = "server/features/backup/tail_erasure.ts";
+const SWEEP = "server/features/backup/sweep.ts";
 
 /** Makes the bugs that tests of one file find. `filter`: a part of the test's name. */
 function foundIn(file: string) {
@@ -19,7 +19,7 @@ function foundIn(file: string) {
 }
 
 const storeBug = foundIn("storage/writing/eraser_test.ts");
-const tailBug = foundIn("server/bucket/tail_erasure_test.ts");
+const tailBug = foundIn("server/features/backup/tail_erasure_test.ts");
 const clusterBug = foundIn("tests/sim/erasure_test.ts");
 
 /** By name. */
@@ -43,7 +43,7 @@ export const PLANTED_ERASURE_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   uncommittedCutErased: storeBug("E3: a cut is durable before its tail is erased", "not durable", {
     file: ERASER,
-    from: " && !this.#cutLogs.has(log);",
+    from: " && !this.#truncatedLogs.has(log);",
     to: ";",
   }),
   holeUsedAfterRestart: storeBug("E4: a hole is allocated before it is used", "allocates a hole", {
@@ -53,12 +53,12 @@ export const PLANTED_ERASURE_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   staleRestForgotten: storeBug("E5: a restart forgets no stale range", "reused extent", {
     file: "storage/layout/checkpoint.ts",
-    from: ".bool(extent.hasStaleRest ?? false)",
+    from: ".bool(extent.hasStaleTail ?? false)",
     to: ".bool(false)",
   }),
   erasedJournalRewritten: storeBug("E5: the journal writes nothing erased again", "with holes", {
     file: ERASER,
-    from: "    journal.noteErased({ file, start, length });\n",
+    from: "    journal.markErased({ file, start, length });\n",
     to: "",
   }),
   unlistedCopyTrusted: tailBug("E6: an original stays until its copy is listed", "lists the copy", {
@@ -86,7 +86,7 @@ export const PLANTED_ERASURE_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "if (unreadable.length >= 0) return isDone;",
   }),
   erasureNotRun: clusterBug("a node erases its deleted messages", "deleted topic", {
-    file: "server/repair/erasure.ts",
+    file: "server/cluster/repair/erasure.ts",
     from: "store.erase(() => job.progressed());",
     to: "store;",
   }),
@@ -95,7 +95,7 @@ export const PLANTED_ERASURE_BUGS: Readonly<Record<string, PlantedBug>> = {
     "trimmed",
     {
       file: "server/replication/leader/segments.ts",
-      from: "return checks >= HIDDEN_CHECKS_MIN;",
+      from: "return checks >= DELETED_CHECKS_MIN;",
       to: "return false;",
     },
   ),

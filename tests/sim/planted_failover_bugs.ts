@@ -9,7 +9,7 @@ import type { SituationName } from "./failovers.ts";
 import type { Edit, PlantedBug } from "./planted_bugs.ts";
 import { PLANTED_REASSIGNMENT_BUGS } from "./planted_reassignment_bugs.ts";
 
-const DETECTOR = "server/placement/failure_detector.ts";
+const DETECTOR = "server/cluster/placement/failure_detector.ts";
 const PEERS = "server/rpc/peers.ts";
 const CURSOR = "server/replication/leader/shared_cursor.ts";
 
@@ -27,13 +27,13 @@ export const PLANTED_FAILOVER_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "    const durable = Promise.resolve();",
   }),
   endFromLease: foundIn("rejected", "a leader asks a majority where its partition ends", {
-    file: "server/replication/leader/end_question.ts",
+    file: "server/replication/leader/leadership_check.ts",
     from: "if (isAlone()) return ANSWERED;",
     to: "if (clock) return ANSWERED;",
   }),
   kafkaEndNotConfirmed: foundIn("rejected", "Kafka's fetch confirms the ends that it reports", {
-    file: "server/sessions/kafka/apis/fetch.ts",
-    from: "if (round.hasUnconfirmedEnds) await round.confirmEnds();",
+    file: "server/protocols/kafka/apis/fetch.ts",
+    from: "if (round.hasUnconfirmedWatermarks) await round.confirmHighWatermarks();",
     to: "",
   }),
   wideGetNotConfirmed: foundIn("manyPartitions", "a GET confirms the ends of all partitions", {
@@ -41,20 +41,20 @@ export const PLANTED_FAILOVER_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "if (isAnswered && openSegments()",
     to: "if (openSegments()",
   }),
-  oldRoundCounts: foundIn("lateAnswer", "a question that was sent before doesn't count", {
-    file: "server/replication/leader/end_question.ts",
+  oldRoundCounts: foundIn("lateResponse", "a question that was sent before doesn't count", {
+    file: "server/replication/leader/leadership_check.ts",
     from: "    this.#next = null;\n    this.#unanswered++;",
     to: "    if (this.#unanswered > 0) return;\n    this.#unanswered++;",
   }, {
-    file: "server/replication/leader/end_question.ts",
+    file: "server/replication/leader/leadership_check.ts",
     from: "      this.#send(this.#next);",
     to: "      this.#next = null;",
   }),
   emptyGetBlocks: foundIn("unanswered", "an empty GET asks beside the others", {
     file: CURSOR,
-    from: "return void this.#answerEmpty(consumers);",
-    to: "return await this.#answerEmpty(consumers);",
-  }, { file: CURSOR, from: "confirmEnd(isEmpty)", to: "confirmEnd(() => true)" }),
+    from: "return void this.#respondEmpty(consumers);",
+    to: "return await this.#respondEmpty(consumers);",
+  }, { file: CURSOR, from: "confirmHighWatermark(isEmpty)", to: "confirmHighWatermark(() => true)" }),
   callerIgnored: foundIn("notReady", "a refusal is no sign while the node's connection is open", {
     file: PEERS,
     from: " || this.#callers.has(nodeId)) return null;",
@@ -62,7 +62,7 @@ export const PLANTED_FAILOVER_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   oldRefusalCounts: foundIn("notReady", "a refusal is no sign if the node was heard after it", {
     file: PEERS,
-    from: "link.refusedMs > this.lastHeardMs(nodeId) ?",
+    from: "link.refusedMs > this.lastContactMs(nodeId) ?",
     to: "link.refusedMs > 0 ?",
   }),
   oneSignSuffices: foundIn("oneWitness", "a majority of the voters must have the sign", {
@@ -87,13 +87,13 @@ export const PLANTED_FAILOVER_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   silenceBeforeProbe: foundIn("lateElection", "silence counts when the machine could answer", {
     file: DETECTOR,
-    from: 'if (silence.probe?.state === "asked") return PROBE_LOOK_MS;',
+    from: 'if (silence.probe?.state === "asked") return PROBE_POLL_MS;',
     to: "",
   }, { file: DETECTOR, from: "      this.look(node);\n", to: "" }),
   stillNodeGetsSegments: foundIn("noNewSegment", "who stands still gets no new segment", {
-    file: "server/placement/liveness.ts",
-    from: "peers.wasHeard(node.id, config.failoverMs)",
-    to: "peers.wasHeard(node.id)",
+    file: "server/cluster/placement/liveness.ts",
+    from: "peers.hadContact(node.id, config.failoverMs)",
+    to: "peers.hadContact(node.id)",
   }),
   probeWithTls: foundIn("standstill", "the machine is asked with plain TCP", {
     file: "server/rpc/port_probe.ts",
@@ -102,7 +102,7 @@ export const PLANTED_FAILOVER_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   noProbation: foundIn("standstill", "who stood still for long has only a second afterwards", {
     file: DETECTOR,
-    from: "isOnProbation ? config.failoverMs : STANDSTILL_MS",
-    to: "STANDSTILL_MS",
+    from: "isOnProbation ? config.failoverMs : PROCESS_PAUSE_MS",
+    to: "PROCESS_PAUSE_MS",
   }),
 };

@@ -22,7 +22,7 @@ const nodeBug = bugIn("tests/sim/bucket/folds_test.ts");
 /** By name. */
 export const PLANTED_FOLD_BUGS: Readonly<Record<string, PlantedBug>> = {
   manifestNotReadBack: nodeBug("F1: a manifest is read back before its fold", "F1:", {
-    file: "server/bucket/folding.ts",
+    file: "server/features/backup/folding.ts",
     from: "await readManifest(this.#parts, { name, sha256 });",
     to: "",
   }),
@@ -42,14 +42,14 @@ export const PLANTED_FOLD_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "wanted;",
   }),
   lostManifestSwept: nodeBug("F2: … and a lost manifest deletes nothing", "manifest is lost", {
-    file: "server/bucket/folded_logs.ts",
+    file: "server/features/backup/folded_logs.ts",
     from: "if (listed === null) return null;",
     to: "if (listed === null) return true;",
   }),
   manifestSweptEarly: nodeBug("F3: a manifest stays for its restore points", "F3:", {
-    file: "server/bucket/sweep.ts",
-    from: "isManifestGone(oldest, id)",
-    to: "isManifestGone(this.#context.metadata.state, id)",
+    file: "server/features/backup/sweep.ts",
+    from: "isManifestObsolete(oldest, id)",
+    to: "isManifestObsolete(this.#context.metadata.state, id)",
   }),
   lateFoldAccepted: stateBug("F3: … and one that is gone is never named again", "F3:", {
     file: FOLDS,
@@ -67,12 +67,12 @@ export const PLANTED_FOLD_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "false",
   }),
   foldedAbortsForgotten: nodeBug("F5: a range knows its aborted transactions", "F5:", {
-    file: "server/bucket/manifest.ts",
+    file: "server/features/backup/manifest.ts",
     from: "writer.u64((segment.abortedFrom ?? -1) + 1);",
     to: "writer.u64(0);",
   }),
   rangeMovedWithoutSegments: nodeBug("F6: a range moves with all its objects", "F6:", {
-    file: "server/bucket/tiers.ts",
+    file: "server/features/backup/tiers.ts",
     from: "(this.#copiedBefore.get(name) ?? 0)",
     to: "Infinity",
   }),

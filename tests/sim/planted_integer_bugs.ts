@@ -43,10 +43,10 @@ export const PLANTED_INTEGER_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "count >= 0",
   }),
   joinedLogTooLong: bug("a compacted log joins at most 2^31 offsets", {
-    file: "server/compaction/plan_test.ts",
+    file: "server/features/compaction/plan_test.ts",
     filter: "at most 2^31 offsets",
   }, {
-    file: "server/compaction/plan.ts",
+    file: "server/features/compaction/plan.ts",
     from: ".baseOffset > LOG_OFFSETS_MAX) return false;",
     to: ".baseOffset < 0) return false;",
   }),

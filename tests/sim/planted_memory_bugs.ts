@@ -9,7 +9,7 @@ import { PLANTED_CLIENT_STATE_BUGS } from "./planted_client_state_bugs.ts";
 
 const POOL = "server/common/memory_pool.ts";
 const POOL_TEST = "server/common/memory_pool_test.ts";
-const ADMISSION = "server/sessions/admission.ts";
+const ADMISSION = "server/protocols/admission.ts";
 const ADMISSION_TEST = "tests/sim/admission_test.ts";
 const HANG_UP_TEST: [string, string] = ["tests/sim/storage_quota_test.ts", "has hung up"];
 
@@ -24,7 +24,7 @@ export const PLANTED_MEMORY_BUGS: Readonly<Record<string, PlantedBug>> = {
     "Y1: every request is admitted",
     [ADMISSION_TEST, "keeps its attempt"],
     {
-      file: "server/sessions/http/app.ts",
+      file: "server/protocols/http/app.ts",
       from: "if (refusal === null && isServed) await admitMemory(context);",
       to: "",
     },
@@ -54,28 +54,28 @@ export const PLANTED_MEMORY_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "void holder;",
   }),
   smallBudgetEvictsOffsets: tested("Y4: a smaller budget deletes no offsets", [
-    "server/groups/group_shares_test.ts",
+    "server/features/groups/group_shares_test.ts",
     "smaller memory budget",
   ], {
-    file: "server/groups/group_shares.ts",
+    file: "server/features/groups/group_shares.ts",
     from: "if (table.shares.total > table.shares.max) return false;",
     to: "",
   }),
   committingGroupEvicted: tested("Y4: … nor does a search that a commit has overtaken", [
-    "server/groups/group_shares_test.ts",
+    "server/features/groups/group_shares_test.ts",
     "commits during the search",
   ], {
-    file: "server/groups/group_shares.ts",
+    file: "server/features/groups/group_shares.ts",
     from: "table.names.get(name)?.usedAt === oldest.get(name)",
     to: "oldest.has(name)",
   }),
   hangUpFreesBody: tested("Y5: a hang-up frees no memory", HANG_UP_TEST, {
-    file: "server/sessions/http/http_server.ts",
+    file: "server/protocols/http/http_server.ts",
     from: "body.abort();",
     to: "body.release();",
   }),
   hangUpFreesConnection: tested("Y5: … and no connection", HANG_UP_TEST, {
-    file: "server/sessions/http/http_session.ts",
+    file: "server/protocols/http/http_session.ts",
     from: "await this.#answered;",
     to: "",
   }),

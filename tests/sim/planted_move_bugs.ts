@@ -6,14 +6,14 @@
 
 import type { Edit, PlantedBug } from "./planted_bugs.ts";
 
-const RUNNER = "server/repair/step_runner.ts";
-const PLAN = "server/repair/repair_plan.ts";
+const RUNNER = "server/cluster/repair/step_runner.ts";
+const PLAN = "server/cluster/repair/repair_plan.ts";
 
 function bug(rule: string, test: NonNullable<PlantedBug["test"]>, edit: Edit): PlantedBug {
   return { rule, edits: [edit], scenario: null, seedsMax: 1, test };
 }
 
-const repair = (filter: string) => ({ file: "server/repair/repair_test.ts", filter });
+const repair = (filter: string) => ({ file: "server/cluster/repair/repair_test.ts", filter });
 
 /** By name. */
 export const PLANTED_MOVE_BUGS: Readonly<Record<string, PlantedBug>> = {
@@ -23,10 +23,10 @@ export const PLANTED_MOVE_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "",
   }),
   pieceDigestFromMemory: bug("V1: … whose digest is from its extents", {
-    file: "server/replication/follower/piece_streams_test.ts",
+    file: "server/replication/follower/chunk_streams_test.ts",
     filter: "only in the journal",
   }, {
-    file: "server/replication/follower/piece_streams.ts",
+    file: "server/replication/follower/chunk_streams.ts",
     from: "log.syncToExtents()",
     to: "log.sync()",
   }),
@@ -49,19 +49,19 @@ export const PLANTED_MOVE_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "",
   }),
   surplusNeedsMajority: bug("V3: a healthy replica goes only if all others are whole", {
-    file: "server/repair/repair_test.ts",
+    file: "server/cluster/repair/repair_test.ts",
     filter: "drops a healthy replica",
   }, { file: RUNNER, from: "isSurplus ? keepers.length : ", to: "" }),
   moveLowersZones: bug("V4: no move lowers the number of zones", {
-    file: "server/repair/move_plan_test.ts",
+    file: "server/cluster/repair/move_plan_test.ts",
     filter: "the only node of a zone",
   }, {
-    file: "server/repair/move_plan.ts",
+    file: "server/cluster/repair/move_plan.ts",
     from: " && this.#parts.topology.keepsSpread(replicas, pair)",
     to: "",
   }),
   dropLowersZones: bug("V4: … nor does its drop", {
-    file: "server/repair/repair_plan_test.ts",
+    file: "server/cluster/repair/repair_plan_test.ts",
     filter: "the only one in its zone",
   }, { file: PLAN, from: "topology.keepsSpread(best, { from, to: worst })", to: "true" }),
   lastReplicaAwaitsZone: bug("V5: a single live replica waits for no zone", repair("silent zone"), {

@@ -14,31 +14,31 @@ function bug(rule: string, [file, filter]: [string, string], edit: Edit): Plante
 /** By name. */
 export const PLANTED_PLACEMENT_BUGS: Readonly<Record<string, PlantedBug>> = {
   surplusIgnoresZones: bug("Z1: the surplus replica is in a zone with another one", [
-    "server/placement/topology_test.ts",
+    "server/cluster/placement/topology_test.ts",
     "the only replica of a zone",
   ], {
-    file: "server/placement/topology.ts",
+    file: "server/cluster/placement/topology.ts",
     from: "this.#costOf(b, replicas) - this.#costOf(a, replicas) ||",
     to: "",
   }),
   zoneHoldsQuorum: bug("Z2: no zone has half of the voters", [
-    "server/placement/voters_test.ts",
+    "server/cluster/placement/voters_test.ts",
     "a majority outside each zone",
   ], {
-    file: "server/placement/voters.ts",
+    file: "server/cluster/placement/voters.ts",
     from: "while (domainOf !== undefined && !survivesOutage(voters, domainOf)) voters.pop();",
     to: "",
   }),
   sealedForNoGain: bug("Z3: a misplaced segment is sealed only for a better one", [
-    "server/repair/housekeeping_test.ts",
+    "server/cluster/repair/housekeeping_test.ts",
     "would be as misplaced",
   ], {
-    file: "server/repair/housekeeping.ts",
+    file: "server/cluster/repair/housekeeping.ts",
     from: " && topology.isBetter(placer.placeNext(partition).replicas, replicas)",
     to: "",
   }),
   demotedDuringOutage: bug("Z4: no voter is demoted while another one is down", [
-    "server/membership/membership_test.ts",
+    "server/cluster/membership/membership_test.ts",
     "while another voter is down",
-  ], { file: "server/membership/membership.ts", from: " && this.#isLive(id)", to: "" }),
+  ], { file: "server/cluster/membership/membership.ts", from: " && this.#isLive(id)", to: "" }),
 };

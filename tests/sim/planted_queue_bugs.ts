@@ -6,21 +6,21 @@
 
 import type { Edit, PlantedBug } from "./planted_bugs.ts";
 
-const STATE = "server/queues/queue_state.ts";
-const QUEUE = "server/queues/led_queue.ts";
-const PARTITION = "server/queues/partition_queues.ts";
-const LISTS = "server/queues/queue_lists.ts";
-const ISOLATION = "server/queues/member_isolation.ts";
+const STATE = "server/features/queues/queue_state.ts";
+const QUEUE = "server/features/queues/leader_queue.ts";
+const PARTITION = "server/features/queues/partition_queues.ts";
+const LISTS = "server/features/queues/delay_lists.ts";
+const ISOLATION = "server/features/queues/member_isolation.ts";
 const ISOLATION_TEST = "tests/sim/share_isolation_test.ts";
 const ATTEMPTS_TEST = "tests/sim/queue_attempts_test.ts";
 const OPERATIONS_TEST = "tests/sim/queue_operations_test.ts";
-const LISTS_TEST = "tests/sim/queue_lists_test.ts";
+const LISTS_TEST = "tests/sim/queue_delay_lists_test.ts";
 const STORAGE_TEST = "tests/sim/queue_storage_test.ts";
-const STEERING_TEST = "tests/sim/queue_steering_test.ts";
+const STEERING_TEST = "tests/sim/queue_control_headers_test.ts";
 const LIFECYCLE_TEST = "tests/sim/queue_lifecycle_test.ts";
 const WITH_MODEL = {
   name: "gives each message once",
-  of: "server/queues/queue_lists_test.ts",
+  of: "server/features/queues/delay_lists_test.ts",
   file: LISTS,
 };
 
@@ -40,7 +40,7 @@ function bug(rule: string, ...edits: Edit[]): PlantedBug {
 /** By name. */
 export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
   takenNotRecorded: bug("Q2: a record has all that isn't finished", {
-    file: "server/queues/queue_record.ts",
+    file: "server/features/queues/queue_record.ts",
     from: "storedRunsOf(runs),",
     to: "storedRunsOf(runs.filter(({ lease }) => lease === null)),",
   }),
@@ -49,19 +49,19 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "?.mayHaveLost) this.#segment++;",
     to: "?.mayHaveLost) this.#segment += 0;",
   }),
-  finishedBeforeLetter: bug("Q6: a dead letter is committed before its message is finished", {
+  finishedBeforeDeadLetter: bug("Q6: a dead letter is committed before its message is finished", {
     file: QUEUE,
     from: "    if (settings.hasDeadLetters) {",
     to:
       "    for (const run of dying) state.bury(run.first, run, null);\n    if (settings.hasDeadLetters) {",
   }),
-  letterWithoutDate: bug("Q6: a message that dies again gets another letter", {
-    file: "server/queues/dead_letters.ts",
+  deadLetterWithoutDate: bug("Q6: a message that dies again gets another letter", {
+    file: "server/features/queues/dead_letters.ts",
     from: " ${offset} ${run.dateMs}`",
     to: " ${offset}`",
   }),
   delayNotStored: bug("Q14: the dates of delays outlive the leader", {
-    file: "server/queues/queue_record.ts",
+    file: "server/features/queues/queue_record.ts",
     from: "DYING : dateMs > 0 ? DELAYED : DUE;",
     to: "DYING : DUE;",
   }),
@@ -90,9 +90,9 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
   memoryOutlivesLeader: tested("Q3: memory holds only while one node leads", {
     name: "leads a partition again",
     file: PARTITION,
-    from: "    const isNext = isMine &&",
+    from: "    const isNext = isOwnedLocally &&",
     to:
-      "    if (open !== null) return this.#segment = open.number, true;\n    const isNext = isMine &&",
+      "    if (open !== null) return this.#segment = open.number, true;\n    const isNext = isOwnedLocally &&",
   }),
   leavingIsNoAttempt: tested("Q4: an attempt counts however it ends", {
     name: "a closed connection ends its attempt",
@@ -111,7 +111,7 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
   deliveryLimitIsLocal: tested("Q18: the limit holds over all partitions and nodes", {
     name: "crashes its HTTP worker",
     of: ATTEMPTS_TEST,
-    file: "server/queues/delivery.ts",
+    file: "server/features/queues/delivery.ts",
     from: "taken.deliveryMax - delivery.delivered",
     to: "Infinity",
   }),
@@ -132,28 +132,28 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
   returnCostsAttempt: tested("Q19: a job that was not begun loses no attempt", {
     name: "was not begun",
     of: ATTEMPTS_TEST,
-    file: "server/sessions/http/queues.ts",
+    file: "server/protocols/http/queues.ts",
     from: '"return" as const',
     to: '"release" as const',
   }),
   hangUpCostsAttempt: tested("Q19: a response that is not sent costs no attempt", {
     name: "hangs up before",
     of: ATTEMPTS_TEST,
-    file: "server/queues/queues.ts",
+    file: "server/features/queues/queues.ts",
     from: " && !request.signals.some(isAborted)) return taken;",
     to: ") return taken;",
   }),
   lostReplyCostsAttempt: tested("Q19: a take whose reply is lost is cancelled", {
     name: "reply is lost between",
     of: ATTEMPTS_TEST,
-    file: "server/queues/forwarded_takes.ts",
+    file: "server/features/queues/forwarded_takes.ts",
     from: "if (reply === null) this.#cancel(node, takeId);",
     to: "",
   }),
   closeCostsAttempt: tested("Q19: an orderly close costs no attempt", {
     name: "closes in order costs",
     of: ATTEMPTS_TEST,
-    file: "server/sessions/kafka/apis/share_fetch.ts",
+    file: "server/protocols/kafka/apis/share_fetch.ts",
     from: "{ isOrderly: true }",
     to: "{ isOrderly: false }",
   }),
@@ -188,7 +188,7 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
   unreadableIsGap: tested("Q22: unreadable messages are no gap", {
     name: "A queue goes on behind a hole",
     of: "tests/sim/hard_restores_test.ts",
-    file: "server/queues/gap_scanner.ts",
+    file: "server/features/queues/gap_scanner.ts",
     from: "[...messages, ...unreadable]",
     to: "[...messages]",
   }),
@@ -199,7 +199,7 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "if (false)",
   }),
   listInLaterRecord: bug("Q7: a message leaves the runs and enters a list in one record", {
-    file: "server/queues/queue_record.ts",
+    file: "server/features/queues/queue_record.ts",
     from: "lists: listFieldsOf(queue),",
     to: "lists: listFieldsOf({ ...queue, lists: queue.lists.filter(({ unsaved }) => !unsaved) }),",
   }),
@@ -248,7 +248,7 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
   listCompacted: tested("Q13: compaction carries the lists in use forward first", {
     name: "carries a list forward",
     of: LISTS_TEST,
-    file: "server/compaction/run.ts",
+    file: "server/features/compaction/run.ts",
     from: "    await this.#carryLists();\n",
     to: "",
   }),
@@ -283,20 +283,20 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
   abortsForgottenWithState: tested("QS3: aborted messages go before the records that list them", {
     name: "no aborted message back",
     of: STORAGE_TEST,
-    file: "server/compaction/state_plan.ts",
+    file: "server/features/compaction/state_plan.ts",
     from: "abortedFrom.get(segment.number) ?? Infinity",
     to: "Infinity",
   }),
   jobMemoryStopsQueue: tested("QS4: a partition without jobs in memory always gets one", {
     name: "share of the node's memory",
     of: STORAGE_TEST,
-    file: "server/queues/job_memory.ts",
+    file: "server/features/queues/pending_message_memory.ts",
     from: "held === 0 ? 1 : 0",
     to: "0",
   }),
   sentBackWhileDying: tested("Q15: a letter is sent back only when its message is finished", {
     name: "until a dying message is finished",
-    of: "server/queues/queue_state_test.ts",
+    of: "server/features/queues/queue_state_test.ts",
     file: STATE,
     from: '    if (run !== undefined && run.cause !== null) return "later";\n',
     to: "",
@@ -310,25 +310,25 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
   invalidTimeIsNow: tested("O1: a job with an invalid time is never delivered by itself", {
     name: "holds a job with an invalid",
     of: STEERING_TEST,
-    file: "server/queues/queue_reads.ts",
+    file: "server/features/queues/queue_reads.ts",
     from: "        dateMs = HELD_DATE_MS;\n",
     to: "",
   }),
   invalidTimeIsStored: tested("O1: HTTP refuses an invalid time", {
     name: "HTTP refuses an invalid",
     of: STEERING_TEST,
-    file: "server/sessions/http/appends.ts",
+    file: "server/protocols/http/appends.ts",
     from: "problemWithHeaders(headers, dateMs);",
     to: "null;",
   }),
   clientHidesJob: tested("O2: only the server's batches are for one queue", {
     name: "hides no job",
     of: STEERING_TEST,
-    file: "server/queues/queue_reads.ts",
+    file: "server/features/queues/queue_reads.ts",
     from: " && reader.producerEpoch === SERVER_EPOCH",
     to: "",
   }),
-  letterTopicIsShared: tested("O3: two queues never have the same default dead-letter topic", {
+  deadLetterTopicIsShared: tested("O3: two queues never have the same default dead-letter topic", {
     name: "never gives two queues",
     of: "server/metadata/dead_letter_topics_test.ts",
     file: "server/metadata/dead_letter_topics.ts",
@@ -345,7 +345,7 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
   lateLeaderBeginsAtEnd: tested("O5: a late leader begins where the queue was created", {
     name: "start=latest",
     of: LIFECYCLE_TEST,
-    file: "server/queues/queue_start.ts",
+    file: "server/features/queues/queue_start.ts",
     from: "createdMs + PROMPT_START_MS) return end;",
     to: "Infinity) return end;",
   }),
@@ -388,15 +388,15 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
   redrivenTwice: tested("O6: a letter that was redriven by itself is noted", {
     name: "is redriven once",
     of: OPERATIONS_TEST,
-    file: "server/queues/redrive.ts",
-    from: "[...known.redriven, letterOffset]",
+    file: "server/features/queues/redrive.ts",
+    from: "[...known.redriven, deadLetterOffset]",
     to: "known.redriven",
   }),
   dueDateRemembersStep: tested("O7: due dates follow the present clocks", {
     name: "slow is corrected",
     of: STEERING_TEST,
     file: "server/services.ts",
-    from: "() => clock.presentDates();",
+    from: "() => clock.currentWallTimes();",
     to: "() => ({ earliestMs: clock.earliestWallMs(), latestMs: clock.wallMs() });",
   }),
   leasesNotHandedOver: tested("Q17: a planned change of the leader keeps the leases", {
@@ -405,39 +405,39 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "(state) => state.keepLeases()",
     to: "() => false",
   }),
-  revokeOpensLetters: tested("revoking a right never lets dead letters pass", {
+  revokeOpensDeadLetters: tested("revoking a right never lets dead letters pass", {
     name: "may not read their source",
     of: "tests/sim/dead_letters_test.ts",
-    file: "server/queues/letter_rights.ts",
-    from: "    const rights = rightsOf(user);\n",
+    file: "server/features/queues/dead_letter_authorization.ts",
+    from: "    const rights = grantedAclsOf(user);\n",
     to:
-      '    const rights = rightsOf(user);\n    if (!rights.may("write", "topic", topic)) continue;\n',
+      '    const rights = grantedAclsOf(user);\n    if (!rights.may("write", "topic", topic)) continue;\n',
   }),
   resetIsNoChoice: tested("whoever resets another user's setting of dead letters has chosen it", {
     name: "switched on",
     of: "tests/sim/dead_letters_test.ts",
-    file: "server/metadata/letter_choices.ts",
+    file: "server/metadata/dead_letter_setting_changes.ts",
     from: "isReset && !isOverride ?",
     to: "isReset ?",
   }),
-  lettersIgnoreMemory: tested("dead letters are written within the node's memory for them", {
+  deadLettersIgnoreMemory: tested("dead letters are written within the node's memory for them", {
     name: "within the node's memory",
     of: "tests/sim/dead_letters_test.ts",
-    file: "server/queues/letter_reads.ts",
+    file: "server/features/queues/dead_letter_reads.ts",
     from: "if (more === null) throw new StepTooLargeError(neededBytes);",
     to: "if (more === null) return reservation.resize(neededBytes);",
   }),
-  lettersAreFree: tested("dead letters count toward the quota of the user who rejects", {
+  deadLettersAreFree: tested("dead letters count toward the quota of the user who rejects", {
     name: "count toward the quota",
     of: "tests/sim/dead_letters_test.ts",
-    file: "server/queues/dead_letters.ts",
+    file: "server/features/queues/dead_letters.ts",
     from: '"copies", batch.length);',
     to: '"copies", 0 * batch.length);',
   }),
-  letterEntersBackup: tested("a dead letter takes no excluded message into the bucket", {
+  deadLetterEntersBackup: tested("a dead letter takes no excluded message into the bucket", {
     name: "A shared dead-letter topic",
     of: "tests/sim/dead_letter_settings_test.ts",
-    file: "server/queues/dead_letters.ts",
+    file: "server/features/queues/dead_letters.ts",
     from: "wantsCopy && !isOmitted;",
     to: "wantsCopy;",
   }),

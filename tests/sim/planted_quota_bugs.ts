@@ -7,10 +7,10 @@
 import type { Edit, PlantedBug } from "./planted_bugs.ts";
 
 const SIMULATION = "tests/sim/storage_quota_test.ts";
-const COORDINATOR = "server/transactions/transaction_coordinator.ts";
-const COORDINATOR_TEST = "server/transactions/transaction_coordinator_test.ts";
-const CHANGES_TEST = "server/transactions/transaction_changes_test.ts";
-const ID = "server/transactions/transactional_id.ts";
+const COORDINATOR = "server/features/transactions/transaction_coordinator.ts";
+const COORDINATOR_TEST = "server/features/transactions/transaction_coordinator_test.ts";
+const CHANGES_TEST = "server/features/transactions/transaction_changes_test.ts";
+const ID = "server/features/transactions/transactional_id.ts";
 
 /** `filter`: a part of the name of the test that finds it. */
 function bug(rule: string, [file, filter]: [string, string], edit: Edit): PlantedBug {
@@ -20,7 +20,7 @@ function bug(rule: string, [file, filter]: [string, string], edit: Edit): Plante
 /** By name. */
 export const PLANTED_QUOTA_BUGS: Readonly<Record<string, PlantedBug>> = {
   offsetsNotCharged: bug("L1: stored bytes are charged", [SIMULATION, "ever new groups"], {
-    file: "server/cursors/cursor_writer.ts",
+    file: "server/features/groups/offsets/offset_writer.ts",
     from: 'storageQuotas.charge(this.payer, "state", bytes);',
     to: "",
   }),
@@ -30,16 +30,16 @@ export const PLANTED_QUOTA_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "void charges",
   }),
   heartbeatsStoreFreely: bug("L1: … also for heartbeats", [SIMULATION, "changes subscriptions"], {
-    file: "server/groups/coordinator.ts",
+    file: "server/features/groups/coordinator.ts",
     from: "if (wait) await wait;",
     to: "",
   }),
   newCallIsFree: bug("L2: a call is throttled by default", [
-    "server/users/authorized_broker_test.ts",
+    "server/auth/authorized_broker_test.ts",
     "has no line",
-  ], { file: "server/users/authorized_broker.ts", from: "cost = COMMAND", to: "cost = null" }),
+  ], { file: "server/auth/authorized_broker.ts", from: "cost = COMMAND", to: "cost = null" }),
   commitBlocksHeartbeats: bug("L3: a throttled member stays", [SIMULATION, "its commits are"], {
-    file: "server/users/call_costs.ts",
+    file: "server/auth/call_costs.ts",
     from: "{ ...COORDINATOR_START, expectedBytes",
     to: "{ ...START, expectedBytes",
   }),
@@ -47,33 +47,33 @@ export const PLANTED_QUOTA_BUGS: Readonly<Record<string, PlantedBug>> = {
     "L3: … and completes a large commit",
     [SIMULATION, "takes minutes"],
     {
-      file: "server/users/call_costs.ts",
-      from: "isNeverRefused: true",
-      to: "isNeverRefused: false",
+      file: "server/auth/call_costs.ts",
+      from: "isNeverRejected: true",
+      to: "isNeverRejected: false",
     },
   ),
   returnIsThrottled: bug("L3: … and returns its jobs", [SIMULATION, "share session in debt"], {
-    file: "server/users/call_costs.ts",
+    file: "server/auth/call_costs.ts",
     from: 'free("giveBack", "releaseAll")',
     to: 'free("giveBack")',
   }),
   acknowledgementDelayed: bug("L3: … and an HTTP worker", [SIMULATION, "HTTP worker"], {
-    file: "server/sessions/http/logins.ts",
+    file: "server/protocols/http/logins.ts",
     from: "if (!isAcknowledgement(request)) await",
     to: "await",
   }),
   shareFetchDelayed: bug("L3: … and a share consumer", [SIMULATION, "share group's member"], {
-    file: "server/sessions/kafka/apis/share_fetch.ts",
+    file: "server/protocols/kafka/apis/share_fetch.ts",
     from: "no messages.\n  isNeverDelayed: true,",
     to: "no messages.",
   }),
   heartbeatEvadesQuota: bug("L3: … and nothing else passes", [SIMULATION, "with each request"], {
-    file: "server/sessions/client_connection.ts",
+    file: "server/protocols/client_connection.ts",
     from: "this.delayMs(0) > 0 ? this.#delay() : undefined",
     to: "undefined",
   }),
   lookupsUnlimited: bug("L3: … and lookups have a limit", [SIMULATION, "limit for metadata"], {
-    file: "server/sessions/client_connection.ts",
+    file: "server/protocols/client_connection.ts",
     from: "this.#lookupDelayMs() > 0 ? this.#delayLookup() : undefined",
     to: "undefined",
   }),
@@ -82,7 +82,7 @@ export const PLANTED_QUOTA_BUGS: Readonly<Record<string, PlantedBug>> = {
     "a share of",
   ], {
     file: COORDINATOR,
-    from: "openShares.mustHaveRoom(id, partitions);",
+    from: "openShares.mustHaveCapacity(id, partitions);",
     to: "",
   }),
   producersUnshared: bug("L4: … and so do producers", [

@@ -21,7 +21,7 @@ export const PLANTED_READ_CACHE_BUGS: Readonly<Record<string, PlantedBug>> = {
   prefetchPassesBound: inCache("a prefetched read is cut at its reader's bound", {
     name: "disk_source",
     filter: "passes the bound",
-    from: "{ ...entries, ...sliceEntries(entries, wanted) };",
+    from: "{ ...entries, ...sliceMessages(entries, wanted) };",
     to: "entries;",
   }),
   pinnedRangeEvicted: inCache("a pinned range is not evicted", {

@@ -6,8 +6,8 @@
 
 import type { Edit, PlantedBug } from "./planted_bugs.ts";
 
-const INDEX = "server/tables/key_index.ts";
-const TABLES = "server/tables/tables.ts";
+const INDEX = "server/features/compaction/key_lookup/key_index.ts";
+const TABLES = "server/features/compaction/key_lookup/tables.ts";
 const HOLES = "server/partitions/read/fetch_past_holes.ts";
 const BUGS_TEST = "tests/sim/request_bugs_test.ts";
 const TABLES_TEST = "tests/sim/tables_test.ts";
@@ -24,7 +24,7 @@ export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
     "tests/sim/hang_ups_test.ts",
     "A node stops without a bug",
   ], {
-    file: "server/tables/table_watch.ts",
+    file: "server/features/compaction/key_lookup/table_watch.ts",
     from: "if (this.#waiters.size === 0) this.#growth?.cancel();",
     to: "if (this.#waiters.size === 0) this.#growth?.cancel.call(waiter);",
   }),
@@ -32,15 +32,15 @@ export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
     BUGS_TEST,
     "reaction to a hang-up",
   ], {
-    file: "server/sessions/http/live.ts",
+    file: "server/protocols/http/live.ts",
     from: "await untilAborted([ended], growth.done);",
     to: `ended.addEventListener("abort", () => growth.cancel()); await growth.done;`,
   }),
   timerUnguarded: tested("X1: an exception in a session's timer ends only its connection", [
-    "server/sessions/connection_guard_test.ts",
+    "server/protocols/connection_guard_test.ts",
     "in a timer",
   ], {
-    file: "server/sessions/connection_guard.ts",
+    file: "server/protocols/connection_guard.ts",
     from: "after(delayMs, this.wrap(task))",
     to: "after(delayMs, task)",
   }),
@@ -48,7 +48,7 @@ export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
     "X1: a bug in a request is logged",
     [BUGS_TEST, "in an HTTP handler"],
     {
-      file: "server/sessions/http/app.ts",
+      file: "server/protocols/http/app.ts",
       from: "context.env.session.client.guard.reportIfBug(error);",
       to: "",
     },
@@ -81,7 +81,7 @@ export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
     TABLES_TEST,
     "is deleted in each partition",
   ], {
-    file: "server/sessions/http/tombstone_copies.ts",
+    file: "server/protocols/http/tombstone_copies.ts",
     from: "[...found[at]!, ...own]",
     to: "own",
   }),
@@ -97,7 +97,7 @@ export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
     LIMITS_TEST,
     "evict a smaller table",
   ], {
-    file: "server/tables/table_cache.ts",
+    file: "server/features/compaction/key_lookup/table_cache.ts",
     from: "each[1] > largest[1]",
     to: "each[1] < largest[1]",
   }),
@@ -113,7 +113,7 @@ export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
     "V7: a search of a long message takes turns",
     [LIMITS_TEST, "take turns"],
     {
-      file: "server/sessions/http/filter_scan.ts",
+      file: "server/protocols/http/filter_scan.ts",
       from: "if (sizeBytes > UNHELD_BYTES_MAX) return this.#inTurns(steps);",
       to: "",
     },
@@ -131,7 +131,7 @@ export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
     [RESTORES_TEST, "whose outcome was in a hole"],
     {
       file: HOLES,
-      from: "reader.hideMessages();",
+      from: "reader.blankMessages();",
       to: "",
     },
   ),

@@ -27,7 +27,7 @@ export const PLANTED_SECRET_BUGS: Readonly<Record<string, PlantedBug>> = {
     ROTATION_TEST,
     "disk of a removed node",
   ], {
-    file: "server/membership/admission.ts",
+    file: "server/cluster/membership/admission.ts",
     from: " || !hello.isOutdated) return admission;",
     to: " || !hello.isOutdated || hello.isProved) return admission;",
   }),
@@ -35,15 +35,15 @@ export const PLANTED_SECRET_BUGS: Readonly<Record<string, PlantedBug>> = {
     ROTATION_TEST,
     "closes the connections",
   ], {
-    file: "server/membership/secret_rotation.ts",
+    file: "server/cluster/membership/secret_rotation.ts",
     from: "      rpcServer.disconnect(isOld, why);\n",
     to: "",
   }),
   forgedRotation: bug("a rotation counts only if it has the node's present secret", [
-    "server/membership/sealed_secret_test.ts",
+    "server/cluster/membership/sealed_secret_test.ts",
     "forged",
   ], {
-    file: "server/membership/sealed_secret.ts",
+    file: "server/cluster/membership/sealed_secret.ts",
     from: "ENCODER.encode(own.secret)) ? secret : null;",
     to: "ENCODER.encode(ancestor)) ? secret : null;",
   }),
@@ -51,7 +51,7 @@ export const PLANTED_SECRET_BUGS: Readonly<Record<string, PlantedBug>> = {
     ROTATION_TEST,
     "was down",
   ], {
-    file: "server/membership/node_secret.ts",
+    file: "server/cluster/membership/node_secret.ts",
     from: "    if (!before.isRegistered) return;\n",
     to: "",
   }),
@@ -72,10 +72,10 @@ export const PLANTED_SECRET_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: " };",
   }),
   tokenWorksAnywhere: bug("the owner token counts only on the node's machine", [
-    "server/users/access_control_test.ts",
+    "server/auth/access_control_test.ts",
     "own machine",
   ], {
-    file: "server/users/client_access.ts",
+    file: "server/auth/client_access.ts",
     from: " && !this.#parts.isLocal ? null : caller;",
     to: " ? caller : caller;",
   }),

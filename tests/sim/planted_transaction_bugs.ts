@@ -9,7 +9,7 @@ import type { Edit, PlantedBug } from "./planted_bugs.ts";
 
 const APPENDER = "server/replication/leader/batch_appender.ts";
 const TABLE = "server/replication/segment/producer_table.ts";
-const COORDINATOR = "server/transactions/transaction_coordinator.ts";
+const COORDINATOR = "server/features/transactions/transaction_coordinator.ts";
 const ASK_PENDING =
   "const pending = new Set(requireStable ? await broker.transactionCalls.pendingOf(groupId) : []);";
 const READ_OFFSETS = "const found = await broker.groups.positionsOf(groupId, names ?? null);";
@@ -68,7 +68,7 @@ export const PLANTED_TRANSACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "if (this.#open?.has(producer)) continue;",
     to: "",
   }),
-  answerBeforeDecision: tested("T1: a decision is committed before anybody hears of it", {
+  responseBeforeDecision: tested("T1: a decision is committed before anybody hears of it", {
     name: "tells nobody of a decision",
     file: COORDINATOR,
     from: "      term.writing.set(name, id);\n",
@@ -102,7 +102,7 @@ export const PLANTED_TRANSACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   nextBeginsEarly: tested("T6: the next transaction begins when all partitions are done", {
     name: "only when the last one has ended everywhere",
-    file: "server/transactions/transactional_id.ts",
+    file: "server/features/transactions/transactional_id.ts",
     from: "    if (!this.isEnding) return;\n",
     to: "    return;\n",
   }),
@@ -116,17 +116,17 @@ export const PLANTED_TRANSACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
   stableEndAtAppend: simulated("T7: the stable end belongs to the committed end", {
     file: "server/replication/leader/open_segment.ts",
     from: "    return this.writer.committedTransactions;",
-    to: "    const { undecidedFrom } = this.writer.control.transactions;\n" +
+    to: "    const { firstUnstableOffset } = this.writer.control.transactions;\n" +
       "    const known = this.writer.committedTransactions;\n" +
-      "    return undecidedFrom === null ? { ...known, undecidedFrom } : known;",
+      "    return firstUnstableOffset === null ? { ...known, firstUnstableOffset } : known;",
   }),
   offsetsInSecondAppend: tested("T8: a decision and its offsets are one append", {
     name: "has an offset pending",
     file: COORDINATOR,
-    from: "append.commit({ partition: { name: partition, bornSegment }, cursor, ...pending });",
+    from: "append.commit({ partition: { name: partition, topicEpoch }, cursor, ...pending });",
     to: `answers.push(() => {
         const later = this.#writer.begin(PREPAID);
-        later.commit({ partition: { name: partition, bornSegment }, cursor, ...pending });
+        later.commit({ partition: { name: partition, topicEpoch }, cursor, ...pending });
         void this.#writer.append(later);
       });`,
   }),
@@ -138,8 +138,8 @@ export const PLANTED_TRANSACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   pendingAskedLast: tested("T9: pending offsets are looked for before offsets are read", {
     name: "if a commit comes while it looks",
-    of: "server/sessions/kafka/apis/transactions.ts",
-    file: "server/sessions/kafka/apis/offset_fetch.ts",
+    of: "server/protocols/kafka/apis/transactions.ts",
+    file: "server/protocols/kafka/apis/offset_fetch.ts",
     from: `    ${ASK_PENDING}\n    ${READ_OFFSETS}\n`,
     to: `    ${READ_OFFSETS}\n    ${ASK_PENDING}\n`,
   }),

@@ -6,11 +6,11 @@
 
 import type { Edit, PlantedBug } from "./planted_bugs.ts";
 
-const DATA_OBJECT = "server/bucket/data_object.ts";
+const DATA_OBJECT = "server/features/backup/data_object.ts";
 const PINNED_PATH = "world/real/pinned_path.ts";
 const DIRECTORY_TEST = "world/real/directory_store_test.ts";
 const HOSTILE_TEST = "tests/sim/hostile_restore_test.ts";
-const OFFLOAD_TEST = "tests/sim/old_data_test.ts";
+const OFFLOAD_TEST = "tests/sim/tiered_storage_test.ts";
 const RESTORE_TEST = "tests/sim/hard_restores_test.ts";
 
 /** `filter`: a part of the name of the test that finds it. */
@@ -21,7 +21,7 @@ function bug(rule: string, [file, filter]: [string, string], edit: Edit): Plante
 /** By name. */
 export const PLANTED_TRUST_BUGS: Readonly<Record<string, PlantedBug>> = {
   readWithoutLimit: bug("U1: every read has a size limit", [
-    "server/bucket/formats_test.ts",
+    "server/features/backup/formats_test.ts",
     "above the size limit",
   ], {
     file: "world/object_store.ts",
@@ -90,7 +90,7 @@ export const PLANTED_TRUST_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "if (false) {",
   }),
   restoreIgnoresDigest: bug("U3: … also in a restore", [RESTORE_TEST, "no forged segment"], {
-    file: "server/restore/plan.ts",
+    file: "server/features/backup/restore/plan.ts",
     from: "    sha256: segment.sha256,",
     to: "    sha256: null,",
   }),
@@ -98,7 +98,7 @@ export const PLANTED_TRUST_BUGS: Readonly<Record<string, PlantedBug>> = {
     RESTORE_TEST,
     "no forged segment",
   ], {
-    file: "server/restore/backup_records.ts",
+    file: "server/features/backup/restore/backup_records.ts",
     from: "if (error instanceof DigestMismatchError) this.#tampered.add(object);",
     to: "",
   }),
@@ -106,8 +106,8 @@ export const PLANTED_TRUST_BUGS: Readonly<Record<string, PlantedBug>> = {
     HOSTILE_TEST,
     "impossible names",
   ], {
-    file: "server/bucket/moment.ts",
-    from: "  mustBeValidMoment(moment);",
+    file: "server/features/backup/restore_point.ts",
+    from: "  mustBeValidRestorePoint(moment);",
     to: "",
   }),
   snapshotBreaksInvariant: bug("U4: … and no snapshot stops a node", [
@@ -122,7 +122,7 @@ export const PLANTED_TRUST_BUGS: Readonly<Record<string, PlantedBug>> = {
     RESTORE_TEST,
     "fences transactional",
   ], {
-    file: "server/transactions/transactional_id.ts",
+    file: "server/features/transactions/transactional_id.ts",
     from: "!moment.isOwnProducerId(known.producerId)",
     to: "false",
   }),

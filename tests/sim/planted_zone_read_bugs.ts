@@ -6,7 +6,7 @@
 
 import type { Edit, PlantedBug } from "./planted_bugs.ts";
 
-const FETCH = "server/sessions/kafka/apis/fetch.ts";
+const FETCH = "server/protocols/kafka/apis/fetch.ts";
 const FOLLOWED = "server/partitions/routing/followed_segments.ts";
 const FOLLOWED_TEST = "server/partitions/routing/followed_segments_test.ts";
 const ROUTER = "server/partitions/read/fetch.ts";
@@ -31,7 +31,7 @@ export const PLANTED_ZONE_READ_BUGS: Readonly<Record<string, PlantedBug>> = {
     filter: "uncommitted tail",
   }, {
     file: ROUTER,
-    from: "Math.min(visibleEndOf(view, spec), baseOffset + (count ?? Infinity));",
+    from: "Math.min(visibleEndOffsetOf(view, spec), baseOffset + (count ?? Infinity));",
     to: "baseOffset + (count ?? Infinity);",
   }),
   followerEndNotConfirmed: foundBy({
@@ -77,7 +77,7 @@ export const PLANTED_ZONE_READ_BUGS: Readonly<Record<string, PlantedBug>> = {
     filter: "sends its consumers away",
   }, {
     file: ZONE_FETCH,
-    from: 'if (isCutOff) return "cutOff";',
+    from: 'if (isNetworkIsolated) return "cutOff";',
     to: "",
   }),
 };

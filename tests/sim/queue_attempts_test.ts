@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { partitionName } from "../../server/metadata/mod.ts";
-import { FREE_CLOSES_MAX } from "../../server/queues/mod.ts";
-import type { Jobs } from "../../server/sessions/http/queues.ts";
-import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
-import { producedBatch } from "../helpers/messages/mod.ts";
+import { FREE_CLOSES_MAX } from "../../server/features/queues/mod.ts";
+import type { Jobs } from "../../server/protocols/http/queues.ts";
+import { ERROR_CODES } from "../../server/protocols/kafka/codec/mod.ts";
+import { producedBatch } from "../helpers/records/mod.ts";
 import { STEP_MS_MAX } from "./directed_cluster.ts";
 import { connectTo, encodeHttpRequest, sendHttp } from "./http_client.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
@@ -264,7 +264,7 @@ Deno.test("A repeated acknowledgement gets the first result, and an accept also 
     assert.equal(await tell("reject", rejected!), "done");
   }
   assert.deepEqual([(await report()).retried, (await report()).dead], [1, 1]);
-  await cluster.call(({ queues }) => queues.sendBack(QUEUE));
+  await cluster.call(({ queues }) => queues.redriveMessages(QUEUE));
   leader().kill();
   await wait(3000);
   assert.equal(await tell("accept", accepted!), "done");

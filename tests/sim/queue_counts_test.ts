@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { ClusterBroker } from "../../server/broker/mod.ts";
-import { producedBatch } from "../helpers/messages/mod.ts";
+import { producedBatch } from "../helpers/records/mod.ts";
 import { ENTRIES_PER_SEGMENT, STEP_MS_MAX } from "./directed_cluster.ts";
 import { sendHttp } from "./http_client.ts";
 import { QUEUE, setUp } from "./queues/directed.ts";

@@ -6,7 +6,7 @@
 
 import assert from "node:assert/strict";
 import { decodeSnapshot, encodeSnapshot } from "../../server/metadata/snapshot.ts";
-import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
+import { ERROR_CODES } from "../../server/protocols/kafka/codec/mod.ts";
 import { sendHttp } from "./http_client.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
 import { QUEUE, setUp, SHARE_WAIT_MS, shareMember } from "./queues/directed.ts";

@@ -5,8 +5,8 @@
  */
 
 import assert from "node:assert/strict";
-import { REDRIVEN_MAX } from "../../server/queues/mod.ts";
-import type { DeadLetterPage } from "../../server/sessions/http/api.ts";
+import { REDRIVEN_MAX } from "../../server/features/queues/mod.ts";
+import type { DeadLetterPage } from "../../server/protocols/http/api.ts";
 import { sendHttp } from "./http_client.ts";
 import { QUEUE, setUp as setUpQueues } from "./queues/directed.ts";
 
@@ -25,7 +25,7 @@ async function setUp(...args: Parameters<typeof setUpQueues>) {
     send,
     letters: async (from = 0): Promise<DeadLetterPage> =>
       (await send("GET", `/dead-letters?from=${from}`)).json,
-    sendBack: (letterOffset: number) => send("POST", `/dead-letters/${letterOffset}/send-back`),
+    redriveMessages: (deadLetterOffset: number) => send("POST", `/dead-letters/${deadLetterOffset}/redrive`),
     /** The first jobs of the topic become dead letters. */
     kill: async (count: number) => {
       await put(count);
@@ -118,63 +118,63 @@ Deno.test("A purge and a seek keep the jobs whose dead letters aren't written ye
   finish();
 });
 
-Deno.test("One dead letter is redriven once, also after a failover and by a later send-back", async () => {
-  const { failOver, finish, kill, letters, report, say, send, sendBack, take } = await setUp("one");
+Deno.test("One dead letter is redriven once, also after a failover and by a later redrive", async () => {
+  const { failOver, finish, kill, letters, report, say, send, redriveMessages, take } = await setUp("one");
   await kill(3);
   const { letters: [, { time: _, ...second } = { time: null }], next, topic } = await letters();
   assert.deepEqual([topic, next], ["dlq.t.q", null]);
   const job = { partition: 0, offset: 1, attempts: 1, reason: "it was rejected", preview: "1" };
-  assert.deepEqual(second, { letterOffset: 1, ...job });
-  assert.equal((await sendBack(1)).status, 204);
+  assert.deepEqual(second, { deadLetterOffset: 1, ...job });
+  assert.equal((await redriveMessages(1)).status, 204);
   assert.deepEqual(await take("b"), [1]);
   assert.ok(await say("b", "accept", 1));
   await failOver();
   for (const offset of [1, 3]) {
-    assert.equal((await sendBack(offset)).json?.code, "unknownDeadLetter");
+    assert.equal((await redriveMessages(offset)).json?.code, "unknownDeadLetter");
   }
   assert.deepEqual((await letters()).letters.map(({ offset }) => offset), [0, 2]);
   assert.equal((await report()).deadLetters, 2);
-  assert.deepEqual((await send("POST", "/send-back")).json, { sent: 2, deleted: 0, left: 0 });
+  assert.deepEqual((await send("POST", "/redrive")).json, { sent: 2, deleted: 0, left: 0 });
   assert.deepEqual(await take("c"), [0, 2]);
   finish();
 });
 
 Deno.test("Redriving letters one by one keeps a bounded state, and ends with none", async () => {
   const count = REDRIVEN_MAX + 2, shape = { nodes: 1, maxSegmentEntries: 1000 };
-  const { finish, kill, letters, report, sendBack, take } = await setUp("bounded", "", shape);
+  const { finish, kill, letters, report, redriveMessages, take } = await setUp("bounded", "", shape);
   await kill(count);
   const page = await letters();
-  assert.equal((await letters(page.next!)).letters[0]!.letterOffset, page.letters.length);
-  for (const offset of upTo(count - 1, 1)) assert.equal((await sendBack(offset)).status, 204);
-  assert.match((await sendBack(count - 1)).json.detail, /before the older letter 0/);
-  for (const offset of [0, count - 1]) assert.equal((await sendBack(offset)).status, 204);
+  assert.equal((await letters(page.next!)).letters[0]!.deadLetterOffset, page.letters.length);
+  for (const offset of upTo(count - 1, 1)) assert.equal((await redriveMessages(offset)).status, 204);
+  assert.match((await redriveMessages(count - 1)).json.detail, /before the older letter 0/);
+  for (const offset of [0, count - 1]) assert.equal((await redriveMessages(offset)).status, 204);
   assert.equal((await report()).deadLetters, 0);
   assert.equal((await take("b", 1000)).length, count);
   finish();
 });
 
 Deno.test("One dead letter whose message was deleted needs the right to write, and is for its queue only", async () => {
-  const { call, finish, kill, sendBack, take } = await setUp("copy", "", { nodes: 1 });
+  const { call, finish, kill, redriveMessages, take } = await setUp("copy", "", { nodes: 1 });
   await kill(2);
   await call((broker) => broker.deleteRecords("t", 2));
-  const options = { letterOffset: 1, mayAppend: false };
-  await assert.rejects(call(({ queues }) => queues.sendOneBack(QUEUE, options)), /may write/);
-  assert.equal((await sendBack(1)).status, 204);
+  const options = { deadLetterOffset: 1, mayAppend: false };
+  await assert.rejects(call(({ queues }) => queues.redriveSingle(QUEUE, options)), /may write/);
+  assert.equal((await redriveMessages(1)).status, 204);
   assert.deepEqual([await take("b"), await take("c", 10, "other")], [[2], []]);
   finish();
 });
 
 Deno.test("A letter in a new dead-letter topic is pending, also at the offset of one that was redriven", async () => {
   const cluster = await setUp("new topic", "", { nodes: 1 });
-  const { call, finish, kill, put, say, send, sendBack, take, wait } = cluster;
+  const { call, finish, kill, put, say, send, redriveMessages, take, wait } = cluster;
   await kill(3);
-  assert.equal((await sendBack(1)).status, 204);
+  assert.equal((await redriveMessages(1)).status, 204);
   await call((broker) => broker.deleteTopic("dlq.t.q"));
   await put(1);
   assert.deepEqual((await take("b")).sort(), [1, 3]);
   for (const offset of [1, 3]) assert.ok(await say("b", "reject", offset));
   await wait(5000);
-  assert.equal((await send("POST", "/send-back")).json.sent, 2);
+  assert.equal((await send("POST", "/redrive")).json.sent, 2);
   assert.deepEqual(await take("c"), [1, 3]);
   finish();
 });

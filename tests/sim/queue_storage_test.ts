@@ -7,11 +7,11 @@
 import assert from "node:assert/strict";
 import type { Broker } from "../../server/broker/mod.ts";
 import { NO_QUOTA, shareBytes } from "../../server/common/mod.ts";
-import { openSegmentOf, STATE_BYTES_KEPT } from "../../server/metadata/mod.ts";
-import { type Acknowledgement, JOB_BYTES } from "../../server/queues/mod.ts";
+import { openSegmentOf, STATE_BYTES_RETAINED } from "../../server/metadata/mod.ts";
+import { type Acknowledgement, PENDING_MESSAGE_BYTES } from "../../server/features/queues/mod.ts";
 import { OVERDRAFT_MS } from "../../server/quotas/mod.ts";
-import { authorizedBroker } from "../../server/users/authorized_broker.ts";
-import { UserCaller } from "../../server/users/callers.ts";
+import { authorizedBroker } from "../../server/auth/authorized_broker.ts";
+import { UserCaller } from "../../server/auth/callers.ts";
 import { sleep } from "../../world/mod.ts";
 import { STEP_MS_MAX } from "./directed_cluster.ts";
 import { openTransaction } from "./open_transaction.ts";
@@ -91,7 +91,7 @@ Deno.test("A reader with a quota makes queues store at most twice that, and othe
     { operation: "read", resource: "topic", name: "t", isPrefix: false },
     { operation: "read", resource: "group", name: "eve", isPrefix: true },
   ] as const;
-  await call(({ users }) => users.changeRights("eve", { add }));
+  await call(({ users }) => users.alterAcls("eve", { add }));
   await delay(...Array(1000).fill(0));
   await wait(100);
   const brokers = machines.map(({ node }) => {
@@ -163,7 +163,7 @@ for (const settings of ["", "retention_bytes=1000000", "cleanup_policy=compact"]
       assert.deepEqual(await take("b"), range(first + 4, first));
       assert.ok(await say("b", "accept", first, first + 4));
     }
-    await clock.runUntil(() => storedBytesOf(cluster) < STATE_BYTES_KEPT, { maxMs: STEP_MS_MAX });
+    await clock.runUntil(() => storedBytesOf(cluster) < STATE_BYTES_RETAINED, { maxMs: STEP_MS_MAX });
     assert.deepEqual(await readAll(cluster), range(16));
     if (settings === "") assert.ok(partition().segments.length < 5, "short segments are joined");
     leader().kill();
@@ -175,14 +175,14 @@ for (const settings of ["", "retention_bytes=1000000", "cleanup_policy=compact"]
 }
 
 Deno.test("Old records of queues leave a partition that gets no messages, though it has a list", async () => {
-  const cluster = await setUp("no messages", "", { maxSegmentBytes: 2 * STATE_BYTES_KEPT });
+  const cluster = await setUp("no messages", "", { maxSegmentBytes: 2 * STATE_BYTES_RETAINED });
   const { clock, delay, finish, partition, put, take, wait } = cluster;
   await delay(20_000, 20_001, 20_002);
   await put(1);
   assert.deepEqual(await take(LONG_HOLDER), [3]);
   for (let round = 0; round < 6; round++) await bloat(cluster, 3).then(() => wait(400));
   await wait(5000);
-  assert.ok(storedBytesOf(cluster) < 3 * STATE_BYTES_KEPT, `${storedBytesOf(cluster)} bytes`);
+  assert.ok(storedBytesOf(cluster) < 3 * STATE_BYTES_RETAINED, `${storedBytesOf(cluster)} bytes`);
   const { number } = openSegmentOf(partition());
   await clock.runFor(20_000);
   assert.equal(openSegmentOf(partition()).number, number, "copying the list causes no more work");
@@ -270,7 +270,7 @@ Deno.test("A user's unfinished jobs take only its share of the node's memory, an
   const counts: number[] = [];
   for (let index = 0; index < 12; index++) counts.push(await takeAs("eve", `eve${index}`));
   const bytesMax = shareBytes("queues", 256 * MIB);
-  assert.ok(counts.reduce((sum, count) => sum + count) * JOB_BYTES < bytesMax, `${counts}`);
+  assert.ok(counts.reduce((sum, count) => sum + count) * PENDING_MESSAGE_BYTES < bytesMax, `${counts}`);
   assert.deepEqual([counts[0], counts.at(-1), await takeAs("bob", "bob")], [2000, 1, 2000]);
   // At the bound a queue works on one job after the other, and a delayed one doesn't stop it.
   assert.equal(await takeAs("eve", "q"), 1);

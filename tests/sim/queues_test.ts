@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import type { Broker, ClusterBroker } from "../../server/broker/mod.ts";
-import { batchesIn, BatchReader, messagesOf } from "../../server/messages/mod.ts";
+import { batchesIn, BatchReader, messagesOf } from "../../server/records/mod.ts";
 import { openSegmentOf, TOPIC_QUEUES_MAX } from "../../server/metadata/mod.ts";
-import { WAITING_MAX } from "../../server/queues/mod.ts";
-import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
-import { producedBatch } from "../helpers/messages/mod.ts";
+import { WAITING_MAX } from "../../server/features/queues/mod.ts";
+import { ERROR_CODES } from "../../server/protocols/kafka/codec/mod.ts";
+import { producedBatch } from "../helpers/records/mod.ts";
 import { ENTRIES_PER_SEGMENT, STEP_MS_MAX } from "./directed_cluster.ts";
 import { DiskCorruption } from "./disk_corruption.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
@@ -187,11 +187,11 @@ Deno.test("A dead letter waits for a topic that takes it, and is sent back once"
   assert.equal((await call((broker) => broker.offsets("dlq.t.q"))).next, 0);
   assert.equal(await ask("REGISTER dlq.t.q errors.deadletterqueue.group.enable=true"), "OK");
   await wait(6000);
-  const sendBack = () => call(({ queues }) => queues.sendBack(QUEUE));
-  assert.deepEqual(await sendBack(), { sent: 1, deleted: 0, left: 0 });
+  const redriveMessages = () => call(({ queues }) => queues.redriveMessages(QUEUE));
+  assert.deepEqual(await redriveMessages(), { sent: 1, deleted: 0, left: 0 });
   assert.deepEqual(await take("b"), [0]);
   assert.ok(await say("b", "accept", 0));
-  assert.deepEqual([(await sendBack()).sent, await take("c")], [0, []]);
+  assert.deepEqual([(await redriveMessages()).sent, await take("c")], [0, []]);
   finish();
 });
 
@@ -208,10 +208,10 @@ Deno.test("Dead letters behind an open transaction are sent back after it", asyn
   await call((broker) => broker.openAppends().append("dlq.t.q", batch, open));
   assert.ok(await say("a", "reject", 0, 2));
   await wait(1000);
-  const sendBack = () => call(({ queues }) => queues.sendBack(QUEUE));
-  assert.deepEqual(await sendBack(), { sent: 0, deleted: 0, left: 2 });
+  const redriveMessages = () => call(({ queues }) => queues.redriveMessages(QUEUE));
+  assert.deepEqual(await redriveMessages(), { sent: 0, deleted: 0, left: 2 });
   await call((broker) => transactions(broker).end(producer, { isCommit: false, isAwaited: true }));
-  assert.deepEqual([await sendBack(), await take("b")], [{ sent: 2, deleted: 0, left: 0 }, [0, 1]]);
+  assert.deepEqual([await redriveMessages(), await take("b")], [{ sent: 2, deleted: 0, left: 0 }, [0, 1]]);
   finish();
 });
 
@@ -246,10 +246,10 @@ Deno.test("A dead letter whose message was deleted is appended again, for its qu
   assert.ok(await say("a", "reject", 0, 2));
   await wait(1000);
   await call((broker) => broker.deleteRecords("t", 1));
-  const sendBack = (mayAppend: boolean) =>
-    call(({ queues }) => queues.sendBack(QUEUE, { mayAppend }));
-  await assert.rejects(sendBack(false), /only a user who may write/);
-  assert.deepEqual(await sendBack(true), { sent: 2, deleted: 0, left: 0 });
+  const redriveMessages = (mayAppend: boolean) =>
+    call(({ queues }) => queues.redriveMessages(QUEUE, { mayAppend }));
+  await assert.rejects(redriveMessages(false), /only a user who may write/);
+  assert.deepEqual(await redriveMessages(true), { sent: 2, deleted: 0, left: 0 });
   await put(1);
   assert.deepEqual([(await take("b")).sort(), await take("b", 9, "other")], [[1, 2, 3], [3]]);
   assert.equal((await report()).lost, 0);
@@ -269,7 +269,7 @@ Deno.test("Dead letters come back from an earlier topic, too, and one that is to
   await call((broker) => broker.deleteRecords("t", 1));
   assert.equal(await ask("REGISTER t max_message_bytes=1000"), "OK");
   await wait(500);
-  const result = await call(({ queues }) => queues.sendBack(QUEUE));
+  const result = await call(({ queues }) => queues.redriveMessages(QUEUE));
   assert.deepEqual([result, await take("b")], [{ sent: 2, deleted: 1, left: 0 }, [1, 2]]);
   finish();
 });
@@ -343,13 +343,13 @@ Deno.test("What compaction replaces counts as finished, whatever its state", asy
   await put(6, "key");
   await put(2 * ENTRIES_PER_SEGMENT);
   await clock.runUntil(() => partition().compaction.cleanedBefore > 8, { maxMs: STEP_MS_MAX });
-  await call(({ queues }) => queues.sendBack(QUEUE));
+  await call(({ queues }) => queues.redriveMessages(QUEUE));
   assert.deepEqual((await take("b")).sort((a, b) => a - b), [8, 9, 10, 11, 12, 13, 14, 15, 16]);
   assert.ok(await say("a", "reject", 2) && await say("b", "accept", 8, 17));
   await wait(1000);
   // The old value of its letter must not replace the new one.
   await call((broker) => broker.deleteRecords("t", 8)).catch(() => {});
-  await call(({ queues }) => queues.sendBack(QUEUE));
+  await call(({ queues }) => queues.redriveMessages(QUEUE));
   assert.deepEqual(await take("c"), []);
   const { deadLetters, dying, lost, partitions, waiting } = await report();
   assert.deepEqual([waiting, dying, deadLetters, lost, partitions[0]!.end], [0, 0, 0, 0, 17]);
@@ -427,7 +427,7 @@ Deno.test("Memory that is lent to a worker is its own until it gives it back, an
       queues.take({
         ...{ queue, topics: [{ topic: "t", partitions: null }], holder: "a", worker: "a" },
         ...{ count: 110, bytesMax: () => 1_000_000, leaseMs: null, isPortable: true },
-        ...{ waitMs: 0, signals: [], onLent: (release) => releases.push(release) },
+        ...{ waitMs: 0, signals: [], onBorrowed: (release) => releases.push(release) },
       })
     );
     return taken.find(({ lent }) => lent)?.lent;

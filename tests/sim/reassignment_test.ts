@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { CURSORS_TOPIC } from "../../server/cursors/mod.ts";
-import type { SentRequest } from "../../server/sessions/kafka/client/mod.ts";
-import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
-import type { ApiName } from "../../server/sessions/kafka/frames.ts";
+import { INTERNAL_OFFSETS_TOPIC } from "../../server/features/groups/offsets/mod.ts";
+import type { SentRequest } from "../../server/protocols/kafka/client/mod.ts";
+import { ERROR_CODES } from "../../server/protocols/kafka/codec/mod.ts";
+import type { ApiName } from "../../server/protocols/kafka/frames.ts";
 import { startedCluster } from "./directed_cluster.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
 
@@ -119,11 +119,11 @@ Deno.test("A reassignment moves single partitions, and refuses what it can't do"
 
   await administer((broker) => broker.groups.coordinator());
   assert.equal(
-    await alter([[1, 2, 3]], { name: CURSORS_TOPIC }),
+    await alter([[1, 2, 3]], { name: INTERNAL_OFFSETS_TOPIC }),
     ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION,
   );
   assert.equal(await alter([[1, 2, 3]], { name: OFFSETS }), 0);
-  await clock.runUntil(() => sizes(CURSORS_TOPIC).has(3), WAIT);
+  await clock.runUntil(() => sizes(INTERNAL_OFFSETS_TOPIC).has(3), WAIT);
   assert.equal(await alter([[1]], { name: OFFSETS }), INVALID_REPLICATION_FACTOR);
   finish();
 });

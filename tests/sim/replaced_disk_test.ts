@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { directedCluster, STEP_MS_MAX } from "./directed_cluster.ts";
-import { CALL_COUNTS_MS } from "../../server/membership/bootstrap_guard.ts";
+import { CALL_COUNTS_MS } from "../../server/cluster/membership/bootstrap_guard.ts";
 import { framesIn, joinFrames } from "./rpc_tap.ts";
 
 /** Longer than an election. */

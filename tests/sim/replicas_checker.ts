@@ -17,7 +17,7 @@ import {
   segmentLogName,
   targetOf,
 } from "../../server/replication/segment/mod.ts";
-import { messagesOf } from "../../server/messages/mod.ts";
+import { messagesOf } from "../../server/records/mod.ts";
 import { type Log, RecordReader } from "../../storage/mod.ts";
 import { ReportedLosses, type SealSeen } from "./reported_losses.ts";
 import type { Machine } from "./machine.ts";
@@ -111,7 +111,7 @@ export class MetadataChecker {
     if (segment.number !== openSegmentOf(topic).number - 1) return;
     const { cursor: offset } = topic;
     const key = `${topic.name} ${segment.number}`;
-    const life = `${topic.name} ${topic.bornSegment}`;
+    const life = `${topic.name} ${topic.topicEpoch}`;
     const newest = this.#cursors.get(life) ?? { segment: 0, offset: 0 };
     // A node that gets metadata late shows an older seal after a newer one.
     const isOlder = segment.number < newest.segment;
@@ -121,7 +121,7 @@ export class MetadataChecker {
       );
     }
     // `DeleteRecords` may have moved it into the open segment since the seal.
-    if (offset > Math.max(segment.baseOffset + segment.count!, topic.hiddenBefore)) {
+    if (offset > Math.max(segment.baseOffset + segment.count!, topic.deleteRecordsOffset)) {
       this.#onFailure(`the cursor of ${key} at ${offset} is beyond what was committed`);
     }
     if (!isOlder) this.#cursors.set(life, { segment: segment.number, offset });

@@ -3,7 +3,7 @@ import type { ClusterBroker } from "../../server/broker/mod.ts";
 import { REQUEST_BUG_MESSAGE } from "../../server/common/mod.ts";
 import { openSegmentOf } from "../../server/metadata/mod.ts";
 import { assert as assertInvariant, assertLocal } from "../../world/mod.ts";
-import { producedBatch } from "../helpers/messages/mod.ts";
+import { producedBatch } from "../helpers/records/mod.ts";
 import { metricValue } from "../helpers/metric_value.ts";
 import { startedCluster } from "./directed_cluster.ts";
 import { sendHttp } from "./http_client.ts";
@@ -90,7 +90,7 @@ Deno.test("A bug in the callback of a Kafka append is logged, and ends its conne
 Deno.test("A bug in a forwarded request is logged at the leader, and fails only that call", async () => {
   const cluster = await setUp("forwarded");
   const { writer } = cluster.leader.node!.inspect().segments.led("t")!;
-  writer.confirmEnd = bug;
+  writer.confirmHighWatermark = bug;
   const ask = await cluster.connect(cluster.other.host);
   const kafka = await cluster.connectKafka(cluster.other.host);
   assert.equal(await kafka.offsets("t"), "UNKNOWN_SERVER_ERROR");

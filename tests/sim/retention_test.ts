@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { storedValues } from "../helpers/messages/mod.ts";
+import { storedValues } from "../helpers/records/mod.ts";
 import { SimClient } from "./client.ts";
 import { ENTRIES_PER_SEGMENT, startedCluster, STEP_MS_MAX } from "./directed_cluster.ts";
 

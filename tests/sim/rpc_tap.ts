@@ -9,7 +9,7 @@ import { APPEND_RPC } from "../../server/partitions/append/forward.ts";
 import { ABORTS_RPC } from "../../server/partitions/read/abort_lists.ts";
 import { CONSUME_RPC } from "../../server/partitions/read/consume.ts";
 import { LEADER_READ_RPC } from "../../server/partitions/read/leader_reads.ts";
-import { ENDS_RPC } from "../../server/partitions/read/partition_ends.ts";
+import { END_OFFSETS_RPC } from "../../server/partitions/read/end_offsets.ts";
 import { SEGMENT_READ_RPC } from "../../server/partitions/read/segment_reads.ts";
 import { MARKER_RPC } from "../../server/partitions/transaction_router.ts";
 import { REPLICA_RPC } from "../../server/replication/mod.ts";
@@ -28,7 +28,7 @@ export const TAPPED_METHODS = {
   ...SEGMENT_READ_RPC,
   ...LEADER_READ_RPC,
   ...ABORTS_RPC,
-  ...ENDS_RPC,
+  ...END_OFFSETS_RPC,
   ...MARKER_RPC,
 };
 

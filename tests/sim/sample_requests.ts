@@ -7,11 +7,11 @@
 
 import { fake } from "../helpers/fake.ts";
 import { type Command, COMMAND_NAMES, RequestWriter } from "../../client/wire/mod.ts";
-import { makeApp, openApiOf } from "../../server/sessions/http/app.ts";
-import { encodeRequest } from "../../server/sessions/kafka/client/mod.ts";
-import { type FieldLayout, type Layout, layoutOf } from "../../server/sessions/kafka/codec/mod.ts";
-import { type ApiName, APIS } from "../../server/sessions/kafka/frames.ts";
-import { keyedBatch } from "../helpers/messages/mod.ts";
+import { makeApp, openApiOf } from "../../server/protocols/http/app.ts";
+import { encodeRequest } from "../../server/protocols/kafka/client/mod.ts";
+import { type FieldLayout, type Layout, layoutOf } from "../../server/protocols/kafka/codec/mod.ts";
+import { type ApiName, APIS } from "../../server/protocols/kafka/frames.ts";
+import { keyedBatch } from "../helpers/records/mod.ts";
 import { encodeHttpRequest, type HttpRequest } from "./http_client.ts";
 
 /** Requests that can wait use the topic `idle`, which has no messages. All others use `busy`. Both are compacted. */

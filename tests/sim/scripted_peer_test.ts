@@ -8,8 +8,8 @@ import {
   METADATA_FORMAT,
   METADATA_RPC,
 } from "../../server/metadata/mod.ts";
-import type { Identity } from "../../server/membership/identity.ts";
-import { RefusalCode } from "../../server/rpc/mod.ts";
+import type { Identity } from "../../server/cluster/membership/identity.ts";
+import { RejectionCode } from "../../server/rpc/mod.ts";
 import { type Node, type NodeConfig, startNode } from "../../server/mod.ts";
 import type { SegmentEvent } from "../../server/replication/segment/mod.ts";
 import { silentLogger } from "../../world/mod.ts";
@@ -112,7 +112,7 @@ function registrationOf({ identity }: TestNode): Command {
 
 Deno.test("A removed node disconnects other nodes before it has answered its clients", async () => {
   const { world, clock, network, membership, addCommand, restart } = await startSingleNode();
-  let code: RefusalCode = RefusalCode.notNow;
+  let code: RejectionCode = RejectionCode.notNow;
   const refuser = await startPeer(world, 9, {
     ...await membership(),
     admit: (_hello, side) => side === "incoming" ? { refuse: "removed", code } : { ok: true },
@@ -124,7 +124,7 @@ Deno.test("A removed node disconnects other nodes before it has answered its cli
   await clock.settle(client.ask((out) => out.addCommand("REGISTER t")));
   refuser.peers.setAddress(1, { host: HOST, port: RAFT_PORT });
   await clock.runUntil(() => refuser.peers.isConnected(1), { maxMs: 1000 });
-  code = RefusalCode.removed;
+  code = RejectionCode.removed;
   const seen: string[] = [];
   const put = client.ask((out) => out.addCommand("PUT t value")).then(
     () => seen.push("client"),

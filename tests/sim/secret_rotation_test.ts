@@ -5,9 +5,9 @@
  */
 
 import assert from "node:assert/strict";
-import { ClusterKeys, CONFIRM_TIMEOUT_MS, makeJoinToken } from "../../server/membership/mod.ts";
-import { type Identity, readIdentity } from "../../server/membership/identity.ts";
-import { openRotation } from "../../server/membership/sealed_secret.ts";
+import { ClusterKeys, CONFIRM_TIMEOUT_MS, makeJoinToken } from "../../server/cluster/membership/mod.ts";
+import { type Identity, readIdentity } from "../../server/cluster/membership/identity.ts";
+import { openRotation } from "../../server/cluster/membership/sealed_secret.ts";
 import { Passwords } from "../../server/common/mod.ts";
 import { NO_CLUSTER, type NodeIdentity } from "../../server/rpc/mod.ts";
 import { initiateHandshake } from "../../server/rpc/handshake.ts";
@@ -81,7 +81,7 @@ async function setUp(seed: string, options: DirectedClusterOptions = {}) {
       }));
       const rpc = new RpcConnection(session.connection, session.reader, {
         clock,
-        onHeard: () => {},
+        onContact: () => {},
         onClosed,
       });
       rpc.start();

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { partitionName } from "../../server/metadata/mod.ts";
-import { producedBatch } from "../helpers/messages/mod.ts";
+import { producedBatch } from "../helpers/records/mod.ts";
 import { setUp } from "./queues/directed.ts";
 import { ShareConsumer, type ShareJob } from "./queues/share_consumer.ts";
 

@@ -15,7 +15,7 @@ import { GroundTruth } from "./ground_truth.ts";
 import { SimClient } from "./client.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
 import { KeyedTable, TABLE_TOPIC } from "./keyed_table.ts";
-import { KnownTopicEnds } from "./known_topic_ends.ts";
+import { KnownHighWatermarks } from "./known_high_watermarks.ts";
 import { TopicAdmin } from "./topic_admin.ts";
 import { noLosses } from "./reported_losses.ts";
 import { GroupMembers } from "../checkers/group_members.ts";
@@ -24,7 +24,7 @@ import { Machine, RAFT_PORT } from "./machine.ts";
 import { Nemesis } from "./nemesis.ts";
 import { Operator } from "./operator.ts";
 import { JOBS_MS_MAX, QueueLoad } from "./queues/mod.ts";
-import { firstOffsetOf, type PartitionInfo } from "../../server/metadata/mod.ts";
+import { logStartOffsetOf, type PartitionInfo } from "../../server/metadata/mod.ts";
 import { FinalReaders } from "./final_readers.ts";
 import {
   batchesIn,
@@ -178,7 +178,7 @@ class Simulation {
   readonly #transcript: Transcript;
   readonly #machines: Machine[] = [];
   readonly #groundTruth: GroundTruth;
-  readonly #knownEnds: KnownTopicEnds;
+  readonly #knownHighWatermarks: KnownHighWatermarks;
   readonly #workload: Workload;
   readonly #kafkaProducers: KafkaProducers;
   readonly #groupMembers: GroupMembers;
@@ -248,8 +248,8 @@ class Simulation {
       onTrim: (trim) => trim.topic.name !== TABLE_TOPIC && this.#topicAdmin.onTrim(trim),
       onFailure,
     });
-    const knownEnds = this.#knownEnds = new KnownTopicEnds({ groundTruth, shape });
-    const of = { clock, network, shape, transcript, hosts, knownEnds, onFailure };
+    const knownHighWatermarks = this.#knownHighWatermarks = new KnownHighWatermarks({ groundTruth, shape });
+    const of = { clock, network, shape, transcript, hosts, knownHighWatermarks, onFailure };
     this.#topicAdmin = new TopicAdmin({ ...of, random: random.fork("keeper"), groundTruth });
     this.#workload = new Workload({
       ...of,
@@ -264,8 +264,8 @@ class Simulation {
       clock,
       random: random.fork("produce"),
       connect: (name, random) => SimKafkaClient.connect(of, name, random.pick(hosts)),
-      onAnswer: (name, text) => transcript.add(name, text),
-      committedEnd: () => groundTruth.committedEndOf(PRODUCED_TOPIC),
+      onResponse: (name, text) => transcript.add(name, text),
+      highWatermark: () => groundTruth.highWatermarkOf(PRODUCED_TOPIC),
       onFailure,
     });
     this.#groupMembers = new GroupMembers({
@@ -279,17 +279,17 @@ class Simulation {
       random: random.fork("group"),
       hosts,
       connect: (name, host) => SimKafkaClient.connect(of, name, host),
-      onAnswer: (name, text) => transcript.add(name, text),
+      onResponse: (name, text) => transcript.add(name, text),
       onFailure,
     });
     const { tombstoneMs } = shape;
     this.#table = tombstoneMs === null
       ? null
       : new KeyedTable({ ...of, random: random.fork("table"), machines, groundTruth, tombstoneMs });
-    const onAnswer = (name: string, text: string) => transcript.add(name, text);
+    const onResponse = (name: string, text: string) => transcript.add(name, text);
     this.#transactions = loads.transactions.clients > 0
       ? new TransactionLoad(
-        { ...of, ...loads.transactions, onAnswer },
+        { ...of, ...loads.transactions, onResponse },
         random.fork("transactions"),
       )
       : null;
@@ -555,7 +555,7 @@ class Simulation {
 
   #readLeft(name: string): Promise<TopicContent & { firstOffset: number }> {
     return this.#readUntrimmed(name, async (partition) => {
-      const firstOffset = firstOffsetOf(partition);
+      const firstOffset = logStartOffsetOf(partition);
       const { entries, ...rest } = await readTopic(this.#machines, partition);
       // The first ones can be deleted, and still be in their segment.
       const hidden = firstOffset - partition.segments[0]!.baseOffset;
@@ -582,7 +582,7 @@ class Simulation {
         })),
       };
       const isTrimmed = () =>
-        firstOffsetOf(partition) !== firstOffsetOf(asItIs) ||
+        logStartOffsetOf(partition) !== logStartOffsetOf(asItIs) ||
         partition.segments[0]!.number !== asItIs.segments[0]!.number;
       if (findPartialReplicaOf(asItIs, this.#machines) !== null) continue;
       try {
@@ -624,7 +624,7 @@ class Simulation {
       network: this.#network,
       shape: this.#shape,
       transcript: this.#transcript,
-      knownEnds: this.#knownEnds,
+      knownHighWatermarks: this.#knownHighWatermarks,
       machines: this.#machines,
       workload: this.#workload,
       bornAt: (host, topic) => this.#bornAt(host, topic),
@@ -637,7 +637,7 @@ class Simulation {
   #bornAt(host: string, topic: string): number {
     const node = this.#machines.find((machine) => machine.host === host)?.node;
     const metadata = node?.inspect().metadata;
-    return metadata?.bornSegmentOf(topic) ?? 0;
+    return metadata?.topicEpochOf(topic) ?? 0;
   }
 
   #isUp(host: string): boolean {

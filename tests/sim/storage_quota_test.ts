@@ -12,7 +12,7 @@ import {
   LOOKUP_BYTES_PER_SECOND_MIN,
   OVERDRAFT_MS,
 } from "../../server/quotas/mod.ts";
-import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
+import { ERROR_CODES } from "../../server/protocols/kafka/codec/mod.ts";
 import { metricValue } from "../helpers/metric_value.ts";
 import { connectTo, encodeHttpRequest } from "./http_client.ts";
 import { type LimitedUser, limitedUser, USER } from "./limited_user.ts";
@@ -176,7 +176,7 @@ const ATTACKS: Readonly<Record<string, Attack>> = {
     return async () => {
       await user.http(client, `POST ${path}/jobs/0/0/reject`);
       await user.sleep(20);
-      await user.http(client, `POST ${path}/send-back`);
+      await user.http(client, `POST ${path}/redrive`);
     };
   },
 };
@@ -447,7 +447,7 @@ Deno.test("Each partition of a new topic counts toward the quota", async () => {
   const user = await limitedUser("create", { inBytesPerSecond: 10_000 });
   await run(user, async () => {
     const add = [{ operation: "create", resource: "topic", name: "", isPrefix: true }] as const;
-    await user.broker().users.changeRights(USER, { add });
+    await user.broker().users.alterAcls(USER, { add });
     await user.sleep(1000);
     const { status } = await user.http(0, "POST /v1/topics", { name: "wide", partitions: 300 });
     assert.equal(status, 201);

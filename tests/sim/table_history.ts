@@ -20,9 +20,9 @@ export interface Answer {
   readonly end: number;
   readonly rows: ReadonlyMap<number, Row>;
   readonly askedMs: number;
-  readonly answeredMs: number;
+  readonly respondedMs: number;
   /** Where the partition ended when the answer came. */
-  readonly committedEnd: number;
+  readonly highWatermark: number;
 }
 
 /** The answers to one reader, from the beginning of the partition on. */
@@ -45,13 +45,13 @@ export interface Lookup {
   readonly stable: number;
   /** Where the partition began and ended after the answer. */
   readonly first: number;
-  readonly committedEnd: number;
+  readonly highWatermark: number;
 }
 
 /** Each answer must be what the key had at some moment between question and answer. Returns what is wrong. */
 export function judgeLookups(written: readonly Written[], lookups: readonly Lookup[]): string[] {
-  return lookups.flatMap(({ committedEnd, first, key, offset, stable }) => {
-    const all = written.slice(0, committedEnd).flatMap((row, at) => row?.key === key ? [at] : []);
+  return lookups.flatMap(({ highWatermark, first, key, offset, stable }) => {
+    const all = written.slice(0, highWatermark).flatMap((row, at) => row?.key === key ? [at] : []);
     const before = all.findLast((at) => at < stable) ?? -1;
     const possible = [before, ...all.filter((at) => at > before)];
     const isRight = offset === null
@@ -72,17 +72,17 @@ export function judgePasses(
   /** When an offset was first seen as a gap. */
   const goneMs = new Map<number, number>();
   const problems: string[] = [];
-  for (const { answeredMs, committedEnd, end, rows, start } of answers) {
+  for (const { respondedMs, highWatermark, end, rows, start } of answers) {
     for (let offset = start; offset < end; offset++) {
       const row = rows.get(offset), original = written[offset];
       if (row !== undefined) {
         if (row.key === original?.key && row.value === original.value) continue;
         problems.push(`offset ${offset} has ${textOf(row)}, and had ${textOf(original)}`);
       } else if (original) {
-        goneMs.set(offset, Math.min(answeredMs, goneMs.get(offset) ?? Infinity));
+        goneMs.set(offset, Math.min(respondedMs, goneMs.get(offset) ?? Infinity));
         const isOver = original.value === null &&
-          answeredMs - original.sentMs >= promises.tombstoneMs;
-        if (isOver || newer[offset]! < committedEnd) continue;
+          respondedMs - original.sentMs >= promises.tombstoneMs;
+        if (isOver || newer[offset]! < highWatermark) continue;
         problems.push(`${textOf(original)} at ${offset} is gone, and was the newest of its key`);
       }
     }
@@ -107,11 +107,11 @@ function judgeTable(
   { newer, staleMsMax, tombstoneMs }: TablePromises & { newer: readonly number[] },
 ): string[] {
   const first = pass[0], last = pass.at(-1);
-  if (!first || !last || last.answeredMs - first.askedMs > tombstoneMs - staleMsMax) return [];
+  if (!first || !last || last.respondedMs - first.askedMs > tombstoneMs - staleMsMax) return [];
   const table = new Map<string, string | null>();
   for (const { rows } of pass) for (const { key, value } of rows.values()) table.set(key, value);
   return written.slice(first.start, last.end).flatMap((row, i) => {
-    if (row === null || newer[first.start + i]! < last.committedEnd) return [];
+    if (row === null || newer[first.start + i]! < last.highWatermark) return [];
     const value = table.get(row.key) ?? null;
     return value === row.value
       ? []

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { WatermarkWatcher } from "../../server/partitions/mod.ts";
-import { KeyIndex } from "../../server/tables/key_index.ts";
-import { keyedBatch } from "../helpers/messages/mod.ts";
+import { KeyIndex } from "../../server/features/compaction/key_lookup/key_index.ts";
+import { keyedBatch } from "../helpers/records/mod.ts";
 import { startedCluster } from "./directed_cluster.ts";
 import { sendHttp } from "./http_client.ts";
 

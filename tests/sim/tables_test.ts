@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { keyedBatch } from "../helpers/messages/mod.ts";
+import { keyedBatch } from "../helpers/records/mod.ts";
 import { startedCluster } from "./directed_cluster.ts";
 import { type HttpRequest, sendHttp } from "./http_client.ts";
 import { openTransaction } from "./open_transaction.ts";

@@ -16,12 +16,12 @@ import type { SeededRandom, SimClock, SimNetwork } from "./world/mod.ts";
 import type { GroundTruth, TrimmedSegments } from "./ground_truth.ts";
 import { SimClient } from "./client.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
-import type { KnownTopicEnds } from "./known_topic_ends.ts";
+import type { KnownHighWatermarks } from "./known_high_watermarks.ts";
 import type { Shape } from "./shape.ts";
 import type { Transcript } from "./transcript.ts";
-import type { ReceivedResponse, SentRequest } from "../../server/sessions/kafka/client/mod.ts";
-import { ERROR_CODES } from "../../server/sessions/kafka/codec/error_codes.ts";
-import type { ApiName } from "../../server/sessions/kafka/frames.ts";
+import type { ReceivedResponse, SentRequest } from "../../server/protocols/kafka/client/mod.ts";
+import { ERROR_CODES } from "../../server/protocols/kafka/codec/error_codes.ts";
+import type { ApiName } from "../../server/protocols/kafka/frames.ts";
 
 const RETRY_MS = 100;
 /** After this time, in milliseconds, a node doesn't execute a request any more that it has not answered. */
@@ -36,7 +36,7 @@ export interface TopicAdminParts {
   transcript: Transcript;
   hosts: readonly string[];
   groundTruth: GroundTruth;
-  knownEnds: KnownTopicEnds;
+  knownHighWatermarks: KnownHighWatermarks;
   onFailure: (message: string) => void;
 }
 
@@ -50,7 +50,7 @@ export class TopicAdmin {
   #isRunning = true;
   #work: Promise<void> = Promise.resolve();
   /** When the outcome of a request was last unknown. */
-  #unansweredMs = -Infinity;
+  #noResponseMs = -Infinity;
 
   constructor(parts: TopicAdminParts) {
     this.#parts = parts;
@@ -92,7 +92,7 @@ export class TopicAdmin {
   async settle(): Promise<void> {
     const { clock, shape } = this.#parts;
     await this.#work;
-    const leftMs = this.#unansweredMs + REQUEST_MS_MAX - clock.nowMs();
+    const leftMs = this.#noResponseMs + REQUEST_MS_MAX - clock.nowMs();
     if (leftMs > 0) await sleep(clock, leftMs);
     for (const topic of shape.topics) await this.register(topic);
   }
@@ -108,7 +108,7 @@ export class TopicAdmin {
       const isNamed = index > 0 && !isThere();
       const request = `REGISTER ${name} ${isNamed ? `partitions=${index + 1}` : settings}`.trim();
       // Until then, an earlier DELETE without an answer may still come after this request.
-      const isLast = clock.nowMs() >= this.#unansweredMs + REQUEST_MS_MAX;
+      const isLast = clock.nowMs() >= this.#noResponseMs + REQUEST_MS_MAX;
       const isDone = await this.#ask(request) === "OK";
       if (isDone && isThere()) return;
       if (isDone && isLast && (isNamed || index === 0)) {
@@ -121,8 +121,8 @@ export class TopicAdmin {
 
   /** Deletes a topic. Returns whether that is done. */
   async delete(topic: string): Promise<boolean> {
-    const { groundTruth, knownEnds } = this.#parts;
-    for (const partition of this.#deletedWith(topic)) knownEnds.markUnclear(partition);
+    const { groundTruth, knownHighWatermarks } = this.#parts;
+    for (const partition of this.#deletedWith(topic)) knownHighWatermarks.markUnclear(partition);
     const before = groundTruth.state.partitions.get(topic);
     const topicNames = [topicOfPartition(topic)];
     const answer = await this.#askAsKafka("DeleteTopics", 5, { topicNames, timeoutMs: 5000 });
@@ -131,7 +131,7 @@ export class TopicAdmin {
       return this.#doubt();
     }
     const now = groundTruth.state.partitions.get(topic);
-    if (before && now?.bornSegment === before.bornSegment) {
+    if (before && now?.topicEpoch === before.topicEpoch) {
       this.#parts.onFailure(`${topic} is deleted, but still exists`);
     }
     return true;
@@ -154,7 +154,7 @@ export class TopicAdmin {
   async #deleteSome(topic: string, random: SeededRandom): Promise<void> {
     const sealed = this.endOfSealed(topic);
     if (sealed === null) return;
-    const end = this.#parts.groundTruth.committedEndOf(topic);
+    const end = this.#parts.groundTruth.highWatermarkOf(topic);
     await this.deleteRecords(topic, random.pick([random.below(end + 1), sealed, end, -1]));
   }
 
@@ -168,7 +168,7 @@ export class TopicAdmin {
   async deleteRecords(partition: string, offset: number): Promise<void> {
     const known = this.#parts.groundTruth.state.partitions.get(partition);
     if (known === undefined) return;
-    const key = `${partition} ${known.bornSegment}`;
+    const key = `${partition} ${known.topicEpoch}`;
     this.#asked.set(key, offset < 0 ? Infinity : Math.max(this.#asked.get(key) ?? 0, offset));
     const { index: partitionIndex, topic: name } = parsePartitionName(partition);
     const topics = [{ name, partitions: [{ partitionIndex, offset }] }];
@@ -185,7 +185,7 @@ export class TopicAdmin {
 
   /** ⛔ A segment may only be trimmed by `DeleteRecords` or by the topic's retention. */
   onTrim({ topic, firstOffset, removed }: TrimmedSegments): void {
-    const asked = this.#asked.get(`${topic.name} ${topic.bornSegment}`) ?? 0;
+    const asked = this.#asked.get(`${topic.name} ${topic.topicEpoch}`) ?? 0;
     if (firstOffset <= asked) return;
     const broken = this.#brokenPromise({ topic, firstOffset, removed });
     if (broken !== null) {
@@ -217,7 +217,7 @@ export class TopicAdmin {
 
   /** The outcome of a request is unknown. */
   #doubt(): false {
-    this.#unansweredMs = this.#parts.clock.nowMs();
+    this.#noResponseMs = this.#parts.clock.nowMs();
     return false;
   }
 
@@ -253,13 +253,13 @@ export class TopicAdmin {
         answer = await client.ask((out) => out.addTextFrame(request));
       } catch {
         answer = "(closed)";
-        this.#unansweredMs = clock.nowMs();
+        this.#noResponseMs = clock.nowMs();
       }
       client.close();
     } catch {
       answer = "(not connected)";
     }
-    if (answer.startsWith("ERR ")) this.#unansweredMs = clock.nowMs();
+    if (answer.startsWith("ERR ")) this.#noResponseMs = clock.nowMs();
     transcript.add("topicAdmin", `${request} at ${host} → ${answer}`);
     return answer;
   }

@@ -16,7 +16,7 @@ export interface Sent {
   /** One attempt for each entry, in order. */
   readonly attempts: readonly Attempt[];
   /** The topic's life that the node knew when it got the request, or an older one. */
-  readonly minBorn: number;
+  readonly topicEpochMin: number;
   /** The offset in the response to a Produce request. `null`: unknown. */
   offset: number | null;
 }
@@ -27,14 +27,14 @@ export interface Seen {
   /** The topic id that came with the request's leader epoch. Empty if the request had no epoch. */
   readonly topicId: string;
   readonly reader: string;
-  readonly minBorn: number;
+  readonly topicEpochMin: number;
   readonly offset: number;
   readonly values: readonly string[];
 }
 
 /** One `GET`. */
 export interface SimTake extends Take {
-  readonly minBorn: number;
+  readonly topicEpochMin: number;
 }
 
 /** Everything that is known about one topic. */
@@ -83,7 +83,7 @@ class HistoryChecker {
   readonly #values = new Map<number, string>();
   readonly #lives = new Map<number, FullLife>();
   /** The life that each topic id belongs to. */
-  readonly #bornById = new Map<string, number>();
+  readonly #topicEpochById = new Map<string, number>();
   readonly #problems: string[] = [];
   #lost = 0;
 
@@ -168,7 +168,7 @@ class HistoryChecker {
   #checkSent(sent: Sent): void {
     const [first] = sent.attempts;
     const place = this.#placeOf.get(first!.value);
-    if (first!.outcome === "ok" && place && place.segment.born < sent.minBorn) {
+    if (first!.outcome === "ok" && place && place.segment.born < sent.topicEpochMin) {
       const message = `was acknowledged by a node that knew that its topic was deleted, and is ` +
         `in ${this.#history.topic}/${place.segment.number}`;
       this.#add("strayed", first!.value, message);
@@ -200,13 +200,13 @@ class HistoryChecker {
     }
   }
 
-  #checkSeen({ minBorn, offset, reader, topicId, values }: Seen): void {
+  #checkSeen({ topicEpochMin, offset, reader, topicId, values }: Seen): void {
     for (const [index, value] of values.entries()) {
       const at = offset + index;
       const place = this.#placeOf.get(value);
       if (place === undefined) {
         this.#add("phantom", value, `was read at ${at} by ${reader}, but was never appended`);
-      } else if (place.segment.born < minBorn) {
+      } else if (place.segment.born < topicEpochMin) {
         this.#add(
           "resurrected",
           value,
@@ -233,8 +233,8 @@ class HistoryChecker {
 
   /** Checks that a topic id always means the same life. */
   #isOf(topicId: string, { segment: { born } }: Place): boolean {
-    if (!this.#bornById.has(topicId)) this.#bornById.set(topicId, born);
-    return topicId === "" || this.#bornById.get(topicId) === born;
+    if (!this.#topicEpochById.has(topicId)) this.#topicEpochById.set(topicId, born);
+    return topicId === "" || this.#topicEpochById.get(topicId) === born;
   }
 
   #isCommitted(value: string, { segment, index }: Place): boolean {
@@ -256,12 +256,12 @@ class HistoryChecker {
   }
 
   #checkTaken(): void {
-    for (const { minBorn, outcome, reader, value } of this.#history.takes) {
+    for (const { topicEpochMin, outcome, reader, value } of this.#history.takes) {
       if (outcome !== "ok") continue;
       const place = this.#placeOf.get(value!);
       if (place === undefined) {
         this.#add("phantom", value!, `was consumed by ${reader}, but was never appended`);
-      } else if (place.segment.born < minBorn) {
+      } else if (place.segment.born < topicEpochMin) {
         const message =
           `was consumed by ${reader} from a node that knew that its topic was deleted`;
         this.#add("resurrected", value!, message);

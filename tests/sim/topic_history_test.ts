@@ -37,8 +37,8 @@ class TopicScript {
     this.command({ kind: "trimPartition", partition: "t", firstSegment, firstOffset: 0 });
   }
 
-  delete(bornSegment: number): void {
-    this.command({ kind: "deleteTopic", topic: "t", bornSegment });
+  delete(topicEpoch: number): void {
+    this.command({ kind: "deleteTopic", topic: "t", topicEpoch });
   }
 
   /** The writer of a segment appends these values. */
@@ -60,9 +60,9 @@ class TopicScript {
   request(
     outcome: Outcome,
     values: string[],
-    options: { offset?: number | null; minBorn?: number } = {},
+    options: { offset?: number | null; topicEpochMin?: number } = {},
   ): void {
-    const { offset = null, minBorn = 0 } = options;
+    const { offset = null, topicEpochMin = 0 } = options;
     const [startMs, endMs] = [++this.#nowMs, ++this.#nowMs];
     const attempts = values.map((value) => ({
       topic: "t",
@@ -72,14 +72,14 @@ class TopicScript {
       endMs: outcome === "unknown" ? Infinity : endMs,
       outcome,
     }));
-    this.sent.push({ topic: "t", attempts, minBorn, offset });
+    this.sent.push({ topic: "t", attempts, topicEpochMin, offset });
   }
 
-  read(offset: number, values: string[], minBorn = 0, topicId = ""): void {
-    this.seen.push({ topic: "t", topicId, reader: "r", minBorn, offset, values });
+  read(offset: number, values: string[], topicEpochMin = 0, topicId = ""): void {
+    this.seen.push({ topic: "t", topicId, reader: "r", topicEpochMin, offset, values });
   }
 
-  take(value: string, minBorn = 0): void {
+  take(value: string, topicEpochMin = 0): void {
     const [startMs, endMs] = [++this.#nowMs, ++this.#nowMs];
     const take = {
       topic: "t",
@@ -88,7 +88,7 @@ class TopicScript {
       endMs,
       outcome: "ok" as const,
       value,
-      minBorn,
+      topicEpochMin,
     };
     this.takes.push(take);
   }
@@ -185,7 +185,7 @@ Deno.test("checkHistory() finds entries of a deleted topic", () => {
   all.delete(1);
   all.create(3);
   all.append(3, "d");
-  all.request("ok", ["d"], { minBorn: 3 });
+  all.request("ok", ["d"], { topicEpochMin: 3 });
   all.take("d", 3);
   assert.equal(all.groundTruth.deleted, 1);
   assert.deepEqual(all.problems(["d"]), []);
@@ -204,7 +204,7 @@ Deno.test("checkHistory() finds a topic id that was used twice", () => {
   all.delete(1);
   all.create(3);
   all.append(3, "d");
-  all.request("ok", ["d"], { minBorn: 3 });
+  all.request("ok", ["d"], { topicEpochMin: 3 });
   all.take("d", 3);
   all.read(0, ["a"], 0, "first");
   all.read(0, ["d"], 0, "second");
@@ -216,7 +216,7 @@ Deno.test("checkHistory() finds a topic id that was used twice", () => {
 Deno.test("checkHistory() finds an entry that a node acknowledged after it knew of the topic's deletion", () => {
   const all = exampleTopic();
   all.append(2, "d");
-  all.request("ok", ["d"], { minBorn: 3 });
+  all.request("ok", ["d"], { topicEpochMin: 3 });
   all.delete(1);
   all.create(3);
   assert.deepEqual(all.problems([]), ["strayed: d"]);
@@ -234,9 +234,9 @@ Deno.test("checkHistory() finds lost acknowledged entries, even in a deleted top
 
 Deno.test("GroundTruth follows commits, and a log that is shorter when it is reopened", () => {
   const { groundTruth, ...all } = exampleTopic();
-  assert.equal(groundTruth.committedEndOf("t"), 1);
+  assert.equal(groundTruth.highWatermarkOf("t"), 1);
   groundTruth.onEvent({ kind: "commit", node: 1, partition: "t", segment: 2, length: 1 });
-  assert.equal(groundTruth.committedEndOf("t"), 2);
+  assert.equal(groundTruth.highWatermarkOf("t"), 2);
   groundTruth.onEvent({ kind: "openWriter", node: 1, partition: "t", segment: 2, length: 1 });
   assert.deepEqual(groundTruth.segment("t", 2)!.records, [recordOf("b")]);
   assert.deepEqual(all.failures, []);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { ClusterBroker } from "../../server/broker/mod.ts";
-import { producedBatch } from "../helpers/messages/mod.ts";
+import { producedBatch } from "../helpers/records/mod.ts";
 import { readPage } from "./http_client.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
 import { ENTRIES_PER_SEGMENT, startedCluster, STEP_MS_MAX } from "./directed_cluster.ts";

@@ -10,7 +10,7 @@ import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { MAX_FRAME_BYTES_MAX, PARTITIONS_MAX } from "../../server/common/mod.ts";
 import type { Connection } from "../../world/mod.ts";
-import { keyedBatch } from "../helpers/messages/mod.ts";
+import { keyedBatch } from "../helpers/records/mod.ts";
 import { connectTo, encodeHttpRequest } from "./http_client.ts";
 import { type SampleLoad, type SampleRequest, sampleRequests } from "./sample_requests.ts";
 import { SmallNode } from "./small_node.ts";

@@ -13,12 +13,12 @@ import { SimClient } from "./client.ts";
 import { OffsetReader } from "./offset_reader.ts";
 import type { Shape } from "./shape.ts";
 import type { Seen, Sent, SimTake } from "./topic_history.ts";
-import type { KnownTopicEnds } from "./known_topic_ends.ts";
+import type { KnownHighWatermarks } from "./known_high_watermarks.ts";
 import type { Transcript } from "./transcript.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
 import { errorNameOf } from "./fetched.ts";
-import { producedBatch } from "../helpers/messages/mod.ts";
-import type { ErrorName } from "../../server/sessions/kafka/codec/mod.ts";
+import { producedBatch } from "../helpers/records/mod.ts";
+import type { ErrorName } from "../../server/protocols/kafka/codec/mod.ts";
 import { type Load, loadsOf } from "./loads.ts";
 
 /** How many requests a client sends at most before it opens another connection. */
@@ -45,7 +45,7 @@ export interface WorkloadParts {
   transcript: Transcript;
   hosts: readonly string[];
   /** The topic ends that responses must not fall behind. */
-  knownEnds: KnownTopicEnds;
+  knownHighWatermarks: KnownHighWatermarks;
   /** The topic's life that the node on that host knows, or an older one. */
   bornAt: (host: string, topic: string) => number;
   /** Whether the node on that host has started, and doesn't stop. */
@@ -139,7 +139,7 @@ export class Workload {
     client: SimKafkaClient,
     request: { topic: string; writer: string; bytes: number; entries: number },
   ): Promise<Outcome> {
-    const { clock, knownEnds } = this.#parts;
+    const { clock, knownHighWatermarks } = this.#parts;
     const { entries, topic } = request, command = "Produce";
     const sent = this.#begin(client, request, entries);
     const values = sent.attempts.map(({ value }) => value);
@@ -154,7 +154,7 @@ export class Workload {
       return this.#settle(sent, { command, answer: `ERR ${errorMessage} (${error})`, outcome });
     }
     sent.offset = baseOffset;
-    knownEnds.note(topic, baseOffset + entries);
+    knownHighWatermarks.note(topic, baseOffset + entries);
     return this.#settle(sent, { command, answer: `OK ${baseOffset}`, outcome: "ok" });
   }
 
@@ -163,7 +163,7 @@ export class Workload {
     const { clock, transcript } = this.#parts;
     const take: SimTake = {
       ...request,
-      minBorn: this.#parts.bornAt(client.host, request.topic),
+      topicEpochMin: this.#parts.bornAt(client.host, request.topic),
       startMs: clock.nowMs(),
       endMs: Infinity,
       outcome: "unknown",
@@ -209,7 +209,7 @@ export class Workload {
     const sent = {
       topic,
       attempts,
-      minBorn: this.#parts.bornAt(client.host, topic),
+      topicEpochMin: this.#parts.bornAt(client.host, topic),
       offset: null,
     };
     this.sent.push(sent);

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import { batchesIn, decodeBatchHeader, readMessages } from "../../server/messages/mod.ts";
+import { batchesIn, decodeBatchHeader, readMessages } from "../../server/records/mod.ts";
 import { openSegmentOf } from "../../server/metadata/mod.ts";
 import { FOLLOWER_LAG_MS_MAX } from "../../server/partitions/read/follower_reads.ts";
 import { UNCONFIRMED_MS_MAX } from "../../server/partitions/mod.ts";
-import { ERROR_CODES } from "../../server/sessions/kafka/codec/mod.ts";
+import { ERROR_CODES } from "../../server/protocols/kafka/codec/mod.ts";
 import { metricValue } from "../helpers/metric_value.ts";
 import { directedCluster, ENTRIES_PER_SEGMENT } from "./directed_cluster.ts";
 import { SimKafkaClient } from "./kafka_client.ts";
@@ -182,7 +182,7 @@ Deno.test("A follower doesn't serve its uncommitted tail", async () => {
   const appended = machines[leader - 1]!.node!.broker.put("t", values);
   await clock.runFor(50);
   const { segments } = machines[follower - 1]!.node!.inspect();
-  assert.equal(segments.heldEntries({ partition: "t", segment: open().number }), 2);
+  assert.equal(segments.heldMessageCount({ partition: "t", segment: open().number }), 2);
   assert.deepEqual((await fetch(follower, 0)).values, ["committed"]);
   await administer(() => appended);
   assert.deepEqual((await fetch(follower, 1, { maxWaitMs: 500 })).values, ["uncommitted"]);
@@ -194,7 +194,7 @@ Deno.test("A follower that is behind reports no end, and no offset out of range"
   await put("first");
   await clock.runFor(1000);
   assert.equal((await fetch(follower, 1)).highWatermark, 1);
-  tap.dropped = { partitionEnds: leader, replicate: follower };
+  tap.dropped = { partitionEndOffsets: leader, replicate: follower };
   await put("second");
   const atOldEnd = await fetch(follower, 1);
   assert.ok(atOldEnd.highWatermark > 1 && atOldEnd.lastStableOffset > 1);
@@ -246,7 +246,7 @@ Deno.test("A follower that is cut off sends its consumers away", async () => {
 
 Deno.test("Fetches that a follower refuses share one call to a stalled leader", async () => {
   const { clock, fetch, finish, follower, leader, tap } = await setUp("stalled leader");
-  tap.dropped.partitionEnds = leader;
+  tap.dropped.partitionEndOffsets = leader;
   for (let i = 0; i < 2; i++) {
     await fetch(follower, 0);
     await clock.runFor(UNCONFIRMED_MS_MAX + 100);
@@ -255,7 +255,7 @@ Deno.test("Fetches that a follower refuses share one call to a stalled leader", 
   for (let i = 0; i < 20; i++) {
     assert.equal((await fetch(follower, 0)).errorCode, ERROR_CODES.NOT_LEADER_OR_FOLLOWER);
   }
-  assert.equal(tap.calls.filter((method) => method === "partitionEnds").length, 1);
+  assert.equal(tap.calls.filter((method) => method === "partitionEndOffsets").length, 1);
   finish();
 });
 
@@ -289,7 +289,7 @@ Deno.test("A fetch of many idle partitions costs one call to each leader", async
   tap.calls.length = 0;
   const { all } = await fetch(follower, 0, { partitions });
   assert.deepEqual(all.map(({ highWatermark }) => highWatermark), Array(partitions).fill(0));
-  const reads = tap.calls.filter((method) => method === "partitionEnds" || method === "readOpen");
-  assert.deepEqual(reads, ["partitionEnds", "partitionEnds"]);
+  const reads = tap.calls.filter((method) => method === "partitionEndOffsets" || method === "readOpen");
+  assert.deepEqual(reads, ["partitionEndOffsets", "partitionEndOffsets"]);
   finish();
 });

@@ -6,7 +6,7 @@
 
 import type { NodeMetrics } from "../../client/mod.ts";
 import type { Access } from "../../cli/common/mod.ts";
-import { LocalNode, type LocalNodeOptions, type NodePlace } from "./local_node.ts";
+import { LocalNode, type LocalNodeOptions, type NodeNamespace } from "./local_node.ts";
 
 /** Nodes of a local cluster, unless a test wants another number. */
 export const LOCAL_NODES = 3;
@@ -29,7 +29,7 @@ export interface LocalClusterOptions {
   /** See {@link LocalNodeOptions.script}. */
   script?: string;
   /** The network of each node. Default: this machine's loopback. */
-  placeOf?: (nodeId: number) => NodePlace;
+  placeOf?: (nodeId: number) => NodeNamespace;
   /** The data directory of each node of a new cluster. Default: one in `folder`. */
   dataDirOf?: (nodeId: number) => string;
   onLine?: (nodeId: number, line: string) => void;

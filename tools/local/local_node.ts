@@ -20,7 +20,7 @@ export interface LocalNodeOptions {
   /** Raft port of a member to join. Default: the node starts a new cluster. */
   joinPort?: number;
   /** The node's network. Default: this machine's loopback. */
-  place?: NodePlace;
+  place?: NodeNamespace;
   /** The script to run from source. Default: `main.ts`. */
   script?: string;
   /** Added to this process's environment. */
@@ -32,7 +32,7 @@ export interface LocalNodeOptions {
 }
 
 /** A separate network for a node. Its client port is forwarded from the same port of the loopback. */
-export interface NodePlace {
+export interface NodeNamespace {
   /** The address that the node listens on. */
   host: string;
   /** Address of the member to join. */
@@ -52,14 +52,14 @@ const POLL_TIMEOUT_MS = 1000;
 /** Log lines that an error message quotes. */
 const LAST_LINES_MAX = 5;
 
-interface HowToRun {
+interface LaunchOptions {
   program: string;
   args: string[];
   env: Record<string, string>;
 }
 
 /** Runs from source with this Deno, or runs the executable at `path`, with an empty `PATH` to show that it needs none. */
-export function howToRun(path: string | undefined, script?: string): HowToRun {
+export function launchOptions(path: string | undefined, script?: string): LaunchOptions {
   if (path) return { program: resolve(path), args: [], env: { PATH: "" } };
   const root = new URL("../../", import.meta.url);
   const main = script ?? fileURLToPath(new URL("main.ts", root));
@@ -77,7 +77,7 @@ export class LocalNode {
   #exit: Promise<NodeExit> = Promise.resolve({ code: 0, signal: null });
   #lastLines: string[] = [];
   /** The last answer to `METRICS`, or the error instead. */
-  #lastAnswer = "";
+  #lastResponse = "";
 
   constructor(options: LocalNodeOptions) {
     this.options = options;
@@ -104,7 +104,7 @@ export class LocalNode {
   /** Starts the process. Use `ready()` to wait until it serves. */
   start(): void {
     const { options } = this;
-    const { program, args, env } = howToRun(Deno.env.get("WALRUS_EXECUTABLE"), options.script);
+    const { program, args, env } = launchOptions(Deno.env.get("WALRUS_EXECUTABLE"), options.script);
     args.push("serve", "--node-id", `${options.nodeId}`, "--data-dir", options.dataDir);
     args.push("--raft-port", `${options.raftPort}`, "--client-port", `${options.clientPort}`);
     const { place } = options;
@@ -134,13 +134,13 @@ export class LocalNode {
       if (this.#child === null) {
         throw new FailureError(`Node ${this.options.nodeId} ended: ${this.#lastLines.join(" | ")}`);
       }
-      const metrics = await this.#askMetrics();
+      const metrics = await this.#fetchMetrics();
       if (metrics !== null && (options.isReady?.(metrics) ?? true)) return metrics;
       await new Promise((resolve) => setTimeout(resolve, POLL_MS));
     }
     throw new FailureError(
       `Node ${this.options.nodeId} is not ready after ${options.timeoutMs} ms: ` +
-        [...this.#lastLines, this.#lastAnswer].join(" | "),
+        [...this.#lastLines, this.#lastResponse].join(" | "),
     );
   }
 
@@ -181,7 +181,7 @@ export class LocalNode {
     return { code, signal };
   }
 
-  async #askMetrics(): Promise<NodeMetrics | null> {
+  async #fetchMetrics(): Promise<NodeMetrics | null> {
     try {
       const client = await WalrusClient.connect(this.clientAddress, {
         timeoutMs: POLL_TIMEOUT_MS,
@@ -189,13 +189,13 @@ export class LocalNode {
       });
       try {
         const metrics = await client.metrics();
-        this.#lastAnswer = JSON.stringify(metrics.membership_config);
+        this.#lastResponse = JSON.stringify(metrics.membership_config);
         return metrics;
       } finally {
         await client.close();
       }
     } catch (error) {
-      this.#lastAnswer = (error as Error).message;
+      this.#lastResponse = (error as Error).message;
       return null;
     }
   }

@@ -7,9 +7,9 @@
 export { findFreePorts, mustBeFree } from "./free_ports.ts";
 export { LOCAL_NODES, LocalCluster, type LocalClusterOptions } from "./local_cluster.ts";
 export {
-  howToRun,
+  launchOptions,
   LocalNode,
   type LocalNodeOptions,
   type NodeExit,
-  type NodePlace,
+  type NodeNamespace,
 } from "./local_node.ts";

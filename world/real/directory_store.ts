@@ -39,7 +39,7 @@ const FOLDER_ENTRIES_MAX = 1_000_000;
 const ABANDONED_MS = 3_600_000;
 /** A long file is synced after so many bytes: one sync of a gigabyte would stall others on that disk. */
 const SYNC_EVERY_BYTES = 8 * 1024 * 1024;
-const COPY_PIECE_BYTES = 1024 * 1024;
+const COPY_CHUNK_BYTES = 1024 * 1024;
 /** Objects have everybody's messages, and what proves the passwords of users. */
 const FILE_MODE = 0o660;
 const OWNER_MODE = 0o600;
@@ -56,7 +56,7 @@ export class DirectoryStore implements ObjectStore {
    * was unmounted, and what is written now would be hidden by the next mount.
    */
   readonly #tops = new Set<string>();
-  #tidiedMs = -Infinity;
+  #cleanedUpMs = -Infinity;
 
   constructor(path: string) {
     this.#root = resolve(path);
@@ -142,7 +142,7 @@ export class DirectoryStore implements ObjectStore {
   async copy(from: string, to: string): Promise<void> {
     using file = await this.#openObject(from);
     const { nlink } = await this.#doing("read", from, () => file.stat());
-    const memory = new Uint8Array(COPY_PIECE_BYTES);
+    const memory = new Uint8Array(COPY_CHUNK_BYTES);
     const read = () => this.#doing("read", from, () => file.read(memory));
     async function* pieces() {
       for (let count; (count = await read()) !== null;) yield memory.subarray(0, count);
@@ -231,7 +231,7 @@ export class DirectoryStore implements ObjectStore {
       () => Deno.open(path, { write: true, createNew: true, mode }),
     );
     try {
-      await this.#maybeTidy(chain.last, file).catch(() => {}); // another node does the same
+      await this.#maybeCleanUp(chain.last, file).catch(() => {}); // another node does the same
       return await work(file, path);
     } finally {
       file.close();
@@ -239,9 +239,9 @@ export class DirectoryStore implements ObjectStore {
     }
   }
 
-  async #maybeTidy(folder: PinnedFolder, newFile: Deno.FsFile): Promise<void> {
-    if (performance.now() - this.#tidiedMs < ABANDONED_MS) return;
-    this.#tidiedMs = performance.now();
+  async #maybeCleanUp(folder: PinnedFolder, newFile: Deno.FsFile): Promise<void> {
+    if (performance.now() - this.#cleanedUpMs < ABANDONED_MS) return;
+    this.#cleanedUpMs = performance.now();
     const nowMs = (await newFile.stat()).mtime!.getTime();
     for await (const { name } of Deno.readDir(folder.path)) {
       if (!UNFINISHED_NAME.test(name)) continue;

@@ -7,7 +7,7 @@
 import type { Clock } from "../clock.ts";
 import { printableJson, printableText } from "../printable.ts";
 import { LOG_LEVELS, type LogFields, type Logger, type LogLevel } from "../logger.ts";
-import { openOutputRoom, SURE_BYTES } from "./output_room.ts";
+import { openOutputCapacity, NON_BLOCKING_WRITE_BYTES } from "./output_capacity.ts";
 
 /** Its file descriptor. */
 const STDERR = 2;
@@ -98,11 +98,11 @@ export function stderrSink(): LogSink {
  * A terminal can still stop the process, if the program that shows it hangs: it may have room for a part of a line.
  */
 export function unblockedStderrSink(): LogSink {
-  const hasRoom = openOutputRoom(STDERR);
+  const hasCapacity = openOutputCapacity(STDERR);
   return sinkTo({
     writeSync(bytes) {
-      if (!hasRoom()) throw new Error("the pipe is full");
-      return Deno.stderr.writeSync(bytes.subarray(0, SURE_BYTES));
+      if (!hasCapacity()) throw new Error("the pipe is full");
+      return Deno.stderr.writeSync(bytes.subarray(0, NON_BLOCKING_WRITE_BYTES));
     },
   });
 }

@@ -2,7 +2,7 @@
  * Proxies and load balancers that the operator has named. Only they may say whom they speak for.
  *
  * A proxy does that with the PROXY protocol, in front of everything else on a connection, or with HTTP's `X-Forwarded-For`
- * (server/sessions/http/logins.ts).
+ * (server/protocols/http/logins.ts).
  *
  * | version | head of a connection |
  * | --- | --- |

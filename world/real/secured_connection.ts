@@ -34,7 +34,7 @@ const RECORD_HEAD_BYTES = 5;
 const ALERT = Uint8Array.of(21, 3, 3, 0, 2, 2, 10);
 /** The same for people: a browser tries http:// first. */
 const USE_HTTPS = "This port uses TLS: begin the address with https://\n";
-const HTTP_REFUSAL = new TextEncoder().encode(
+const HTTP_REJECTION = new TextEncoder().encode(
   "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nConnection: close\r\n" +
     `Content-Length: ${USE_HTTPS.length}\r\n\r\n${USE_HTTPS}`,
 );
@@ -214,7 +214,7 @@ async function readHello(connection: Connection): Promise<Uint8Array | null> {
     if (count === null) return null;
     filled += count;
     if (filled < HELLO_BYTES_MIN) continue;
-    if (!isTlsHello(space)) return await refusePlain(connection, space);
+    if (!isTlsHello(space)) return await rejectPlaintext(connection, space);
     neededBytes = RECORD_HEAD_BYTES + space.readUInt16BE(RECORD_HEAD_BYTES - 2);
     // Only as much memory as the client has sent bytes, whatever length it says.
     if (filled === space.length) space = Buffer.concat([space], 2 * filled);
@@ -223,8 +223,8 @@ async function readHello(connection: Connection): Promise<Uint8Array | null> {
 }
 
 /** Answers in place of TLS, which would take the frame for a long record and wait for the rest. */
-async function refusePlain(connection: Connection, first: Uint8Array): Promise<never> {
-  await connection.write(isHttpRequest(first) ? HTTP_REFUSAL : ALERT);
+async function rejectPlaintext(connection: Connection, first: Uint8Array): Promise<never> {
+  await connection.write(isHttpRequest(first) ? HTTP_REJECTION : ALERT);
   const reason = "the other side does not speak TLS";
   throw new NetworkError("NoTls", `Connection with ${connection.remote} broke: ${reason}.`);
 }

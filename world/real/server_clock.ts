@@ -70,7 +70,7 @@ export class ServerClock extends RealClock {
   };
 
   async #look(): Promise<void> {
-    const isSeen = this.nowMs() >= this.#timersUntilMs && await this.#lookAtSocket();
+    const isSeen = this.nowMs() >= this.#timersUntilMs && await this.#pollSocket();
     // A timer makes the runtime poll as well, but takes a millisecond or two.
     if (!isSeen) await new Promise<void>((resolve) => this.after(1, resolve));
     const held = this.#held!;
@@ -83,7 +83,7 @@ export class ServerClock extends RealClock {
    * Sends a byte to this process, and waits for it. Returns false if that failed, for instance because no file
    * descriptors are left.
    */
-  async #lookAtSocket(): Promise<boolean> {
+  async #pollSocket(): Promise<boolean> {
     const pair = this.#pair ??= this.#connect();
     const seen = pair.then(({ near, far }) =>
       Promise.all([far.read(this.#byte), near.write(this.#byte)])

@@ -14,7 +14,7 @@ import { type Address, type Connection, formatAddress, NetworkError } from "../n
  */
 export const KEEP_ALIVE_MS = 60_000;
 /** How long a closed connection may take to send its remaining bytes, milliseconds. */
-const GOODBYE_TIMEOUT_MS = 1_000;
+const CLOSE_TIMEOUT_MS = 1_000;
 
 /** The cause may be a node without TLS, a node that has too many connections, or a proxy without a node behind it. */
 const CLOSED_EARLY =
@@ -147,7 +147,7 @@ export class SocketConnection implements Connection {
     this.#isEnded = true;
     this.#wake();
     if (this.#socket.destroyed) return;
-    const timer = setTimeout(() => this.#socket.destroy(), GOODBYE_TIMEOUT_MS);
+    const timer = setTimeout(() => this.#socket.destroy(), CLOSE_TIMEOUT_MS);
     this.#socket.once("close", () => clearTimeout(timer));
     this.#socket.destroySoon();
   }

@@ -5,7 +5,7 @@
  */
 
 import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
-import { encodeBatch } from "../../../tests/helpers/messages/mod.ts";
+import { encodeBatch } from "../../../tests/helpers/records/mod.ts";
 import { generate, MEMORY, MESSAGE_BYTES, metered, type Row } from "../row.ts";
 import { fill, leaderPort } from "../topics.ts";
 import { KafkaDialect } from "../wire/kafka_dialect.ts";

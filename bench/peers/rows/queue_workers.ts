@@ -7,7 +7,7 @@
  */
 
 import { WalrusClient } from "../../../client/mod.ts";
-import type { JobResults, Jobs } from "../../../server/sessions/http/api.ts";
+import type { JobResults, Jobs } from "../../../server/protocols/http/api.ts";
 import type { Connection } from "../../../world/mod.ts";
 import { RealNetwork } from "../../../world/real/mod.ts";
 import { PATIENT } from "../../../tests/helpers/client/mod.ts";

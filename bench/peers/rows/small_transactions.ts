@@ -5,8 +5,8 @@
  * @module
  */
 
-import { BatchWriter, NO_PRODUCER } from "../../../server/messages/mod.ts";
-import type { KafkaConnection } from "../../../server/sessions/kafka/client/mod.ts";
+import { BatchWriter, NO_PRODUCER } from "../../../server/records/mod.ts";
+import type { KafkaConnection } from "../../../server/protocols/kafka/client/mod.ts";
 import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
 import { connectKafka, pause } from "../../../tests/cluster/mod.ts";
 

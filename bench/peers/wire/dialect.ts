@@ -23,7 +23,7 @@ import { RealNetwork } from "../../../world/real/mod.ts";
 const FRAMINGS = ["little-endian length", "big-endian length", "lines"] as const;
 
 /** How responses are recognised. */
-export interface AnswerRule {
+export interface ResponseRule {
   readonly framing: typeof FRAMINGS[number];
   /** What a successful response has at `successAt`, which counts from after its length. Everything else is an error. */
   readonly success: Uint8Array;
@@ -36,7 +36,7 @@ export interface AnswerRule {
 export interface Dialect {
   /** How many messages one request appends. */
   readonly messagesPerRequest: number;
-  readonly answers: AnswerRule;
+  readonly answers: ResponseRule;
   /** How many different requests the connections share, for example one for each partition. Left out: each has one. */
   readonly variants?: number;
   /** Creates the topic or stream. If it exists, it is deleted before. */

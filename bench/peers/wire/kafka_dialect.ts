@@ -8,12 +8,12 @@ import {
   encodeRequest,
   KafkaConnection,
   type SentRequest,
-} from "../../../server/sessions/kafka/client/mod.ts";
-import { encodeBatch } from "../../../tests/helpers/messages/mod.ts";
+} from "../../../server/protocols/kafka/client/mod.ts";
+import { encodeBatch } from "../../../tests/helpers/records/mod.ts";
 import { crc32cByTables } from "../../../storage/mod.ts";
 import { concatBytes, sleep } from "../../../world/mod.ts";
 import { RealClock } from "../../../world/real/mod.ts";
-import { type AnswerRule, type Dialect, text, withConnection } from "./dialect.ts";
+import { type ResponseRule, type Dialect, text, withConnection } from "./dialect.ts";
 
 const PRODUCE_VERSION = 9;
 const CREATE_TOPICS_VERSION = 5;
@@ -30,7 +30,7 @@ const AROUND_NAME_BYTES = 4 + 1 + 1 + 1 + 1 + 4;
 /** Appends to one partition. */
 export class KafkaDialect implements Dialect {
   readonly messagesPerRequest: number;
-  readonly answers: AnswerRule;
+  readonly answers: ResponseRule;
   readonly #topic: string;
 
   constructor(topic: string, messagesPerRequest = 1) {

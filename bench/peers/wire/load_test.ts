@@ -1,6 +1,6 @@
 import { deepEqual, ok, rejects, strictEqual } from "node:assert/strict";
 import { FrameReader } from "../../../client/mod.ts";
-import { encodeResponse } from "../../../server/sessions/kafka/frames.ts";
+import { encodeResponse } from "../../../server/protocols/kafka/frames.ts";
 import { concatBytes } from "../../../world/mod.ts";
 import { skippable } from "../../../tests/helpers/world/mod.ts";
 import { type Dialect, text } from "./dialect.ts";
@@ -33,10 +33,10 @@ const ANSWERS: readonly [string, Dialect, Uint8Array, Uint8Array][] = [
     text('PING\r\nMSG inbox.1 1 26\r\n{"stream":"BENCH","seq":1}\r\n'),
     text('MSG inbox.1 1 16\r\n{"error":"oops"}\r\n'),
   ],
-  ["Kafka", new KafkaDialect("t"), kafkaAnswer(0, null), kafkaAnswer(3, "oops")],
+  ["Kafka", new KafkaDialect("t"), kafkaResponse(0, null), kafkaResponse(3, "oops")],
 ];
 
-function kafkaAnswer(errorCode: number, errorMessage: string | null): Uint8Array {
+function kafkaResponse(errorCode: number, errorMessage: string | null): Uint8Array {
   const partitionResponses = [{ index: 0, errorCode, baseOffset: 5, errorMessage }];
   const responses = [{ name: "t", partitionResponses }];
   return concatBytes(
@@ -51,10 +51,10 @@ function kafkaAnswer(errorCode: number, errorMessage: string | null): Uint8Array
 async function loadServer(
   dialect: Dialect,
   plan: Omit<LoadPlan, "ports">,
-  { answer, pieceBytes, answersMax = Infinity }: {
+  { answer, pieceBytes, responsesMax = Infinity }: {
     answer: Uint8Array;
     pieceBytes: number;
-    answersMax?: number;
+    responsesMax?: number;
   },
 ) {
   using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
@@ -67,7 +67,7 @@ async function loadServer(
     for (let count; (count = await connection.read(into)) !== null;) {
       unanswered += count;
       for (; unanswered >= requestBytes; unanswered -= requestBytes) {
-        if (++requests > answersMax) continue;
+        if (++requests > responsesMax) continue;
         for (let at = 0; at < answer.length; at += pieceBytes) {
           await connection.write(answer.subarray(at, at + pieceBytes));
         }

@@ -6,7 +6,7 @@
  */
 
 import { concatBytes } from "../../../world/mod.ts";
-import { type AnswerRule, converse, type Dialect, text, withConnection } from "./dialect.ts";
+import { type ResponseRule, converse, type Dialect, text, withConnection } from "./dialect.ts";
 
 const SUBJECT = "bench.in";
 const HELLO = 'CONNECT {"verbose":false}\r\n';
@@ -18,7 +18,7 @@ export class NatsDialect implements Dialect {
    * A response is `MSG <subject> <sid> <length> CR LF {"stream":… CR LF`, or has `{"error":…`. The server also sends
    * `INFO` and `PING`.
    */
-  readonly answers: AnswerRule = {
+  readonly answers: ResponseRule = {
     framing: "lines",
     success: text('{"stream"'),
     successAt: 0,

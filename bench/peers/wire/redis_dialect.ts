@@ -5,13 +5,13 @@
  */
 
 import { concatBytes } from "../../../world/mod.ts";
-import { type AnswerRule, converse, type Dialect, text, withConnection } from "./dialect.ts";
+import { type ResponseRule, converse, type Dialect, text, withConnection } from "./dialect.ts";
 
 /** Appends to one stream. */
 export class RedisDialect implements Dialect {
   readonly messagesPerRequest = 1;
   /** A response is `$<length> CR LF <id> CR LF`, an id begins with a digit, and an error with `-`. */
-  readonly answers: AnswerRule = {
+  readonly answers: ResponseRule = {
     framing: "lines",
     success: text("$"),
     successAt: 0,

@@ -6,7 +6,7 @@
 
 import { RequestWriter, WalrusClient } from "../../../client/mod.ts";
 import { PATIENT } from "../../../tests/helpers/client/mod.ts";
-import { type AnswerRule, type Dialect, text } from "./dialect.ts";
+import { type ResponseRule, type Dialect, text } from "./dialect.ts";
 
 /** The topic of single appends, on all servers that have names for topics. */
 export const TOPIC = "bench";
@@ -14,7 +14,7 @@ export const TOPIC = "bench";
 /** Appends with `PUT` to a registered topic. */
 export class WalrusDialect implements Dialect {
   readonly messagesPerRequest: number = 1;
-  readonly answers: AnswerRule = {
+  readonly answers: ResponseRule = {
     framing: "little-endian length",
     success: text("OK"),
     successAt: 0,

@@ -15,8 +15,8 @@ import {
   mustHaveKeys,
   RecordBatchError,
   recordCountOf,
-  type Unpacking,
-} from "../../messages/mod.ts";
+  type DecompressionBudget,
+} from "../../records/mod.ts";
 import { hasAppendTime, isCompacted, TOPIC_SETTINGS, type TopicInfo } from "../../metadata/mod.ts";
 
 /** Longer batches are refused where their keys must be checked, if the node has used up its share for that, bytes. */
@@ -28,11 +28,11 @@ export class CheckPostponedError extends RecordBatchError {}
 /** Validates the batches of one connection. `ConnectionAppends` calls it. */
 export class BatchChecks {
   readonly #clock: Pick<Clock, "wallMs">;
-  readonly #unpacking: Unpacking;
+  readonly #unpacking: DecompressionBudget;
   /** The last time that was asked for. It isn't later now, so most batches need no look at the clock. */
   #sinceMs = 0;
 
-  constructor(parts: { clock: Pick<Clock, "wallMs">; unpacking: Unpacking }) {
+  constructor(parts: { clock: Pick<Clock, "wallMs">; unpacking: DecompressionBudget }) {
     this.#clock = parts.clock;
     this.#unpacking = parts.unpacking;
   }
@@ -50,7 +50,7 @@ export class BatchChecks {
       throw new TooLargeError(text);
     }
     if (isCompacted(topic)) this.#mustHaveKeys(batch);
-    if (!hasAppendTime(settings)) this.#mustHaveRightTime(batch, settings);
+    if (!hasAppendTime(settings)) this.#mustHaveValidTimestamp(batch, settings);
     mustBeReadable(batch, this.#unpacking);
   }
 
@@ -69,21 +69,21 @@ export class BatchChecks {
     }
   }
 
-  #mustHaveRightTime(batch: Uint8Array, settings: SettingValues): void {
+  #mustHaveValidTimestamp(batch: Uint8Array, settings: SettingValues): void {
     const afterMs = valueOf(TOPIC_SETTINGS.timestampAfterMsMax, settings);
     const beforeMs = valueOf(TOPIC_SETTINGS.timestampBeforeMsMax, settings);
     const lastMs = maxTimestampOf(batch);
     if (lastMs <= this.#sinceMs + afterMs && beforeMs === Infinity) return;
     const nowMs = this.#sinceMs = Math.round(this.#clock.wallMs());
     const firstMs = firstTimestampOf(batch);
-    if (lastMs > nowMs + afterMs) throw wrongTime(lastMs, { nowMs, limit: "after", ms: afterMs });
+    if (lastMs > nowMs + afterMs) throw invalidTimestampError(lastMs, { nowMs, limit: "after", ms: afterMs });
     if (firstMs < nowMs - beforeMs && firstMs >= 0) {
-      throw wrongTime(firstMs, { nowMs, limit: "before", ms: beforeMs });
+      throw invalidTimestampError(firstMs, { nowMs, limit: "before", ms: beforeMs });
     }
   }
 }
 
-function wrongTime(
+function invalidTimestampError(
   timeMs: number,
   { limit, ms, nowMs }: { nowMs: number; limit: "after" | "before"; ms: number },
 ): RecordBatchError {

@@ -6,8 +6,8 @@
 
 import { type Clock, ShortLivedMap } from "../../../world/mod.ts";
 import { InvalidTransactionStateError, type TransactionalWrite } from "../../common/mod.ts";
-import { decodeBatchHeader, isTransactionalBatch } from "../../messages/mod.ts";
-import { firstOffsetOf } from "../../metadata/mod.ts";
+import { decodeBatchHeader, isTransactionalBatch } from "../../records/mod.ts";
+import { logStartOffsetOf } from "../../metadata/mod.ts";
 import type { Routes } from "../routing/routes.ts";
 import type { Accumulator } from "./accumulator.ts";
 import { BatchChecks, CheckPostponedError } from "./batch_checks.ts";
@@ -37,7 +37,7 @@ export class ConnectionAppends {
   /** The partition's log start offset, as far as this node knows. */
   startOffset(partition: string): number {
     const known = this.#routes.partitionNow(partition);
-    return known === undefined ? 0 : firstOffsetOf(known);
+    return known === undefined ? 0 : logStartOffsetOf(known);
   }
 
   /**

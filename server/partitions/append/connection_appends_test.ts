@@ -10,10 +10,10 @@ import {
   OutOfOrderSequenceError,
   TransactionEndingError,
 } from "../../common/mod.ts";
-import { RecordBatchError, Unpacking } from "../../messages/mod.ts";
-import { encodeBatch, producedBatch } from "../../../tests/helpers/messages/mod.ts";
+import { RecordBatchError, DecompressionBudget } from "../../records/mod.ts";
+import { encodeBatch, producedBatch } from "../../../tests/helpers/records/mod.ts";
 import type { SegmentInfo } from "../../metadata/mod.ts";
-import type { BatchAnswer } from "../../replication/mod.ts";
+import type { BatchResult } from "../../replication/mod.ts";
 import { Accumulator } from "./accumulator.ts";
 import { ConnectionAppends } from "./connection_appends.ts";
 import type { Routes } from "../routing/routes.ts";
@@ -24,7 +24,7 @@ const batchOf = (text: string, messages = 1) =>
 
 /** A leader that another node calls. It answers each flight with what `answer` returns; `null`: with the next one. */
 function setUp(
-  answer: (partition: string, messages: number[]) => BatchAnswer[] | Error | null,
+  answer: (partition: string, messages: number[]) => BatchResult[] | Error | null,
   settings: Readonly<Record<string, string>> = {},
 ) {
   const clock = new SimClock();
@@ -53,9 +53,9 @@ function setUp(
   const routes = {
     memory: new MemoryBudget(clock),
     nodeId: 1,
-    unpacking: new Unpacking(clock),
+    unpacking: new DecompressionBudget(clock),
     callLeader,
-    partitionNow: () => ({ segments: [{ baseOffset: 0 }], hiddenBefore: 0, topic: { settings } }),
+    partitionNow: () => ({ segments: [{ baseOffset: 0 }], deleteRecordsOffset: 0, topic: { settings } }),
     segments: { led: () => undefined },
     peers: { call },
   };
@@ -263,14 +263,14 @@ Deno.test("ConnectionAppends.append() refuses messages without a key where the t
 Deno.test("ConnectionAppends.postpone() refuses what the client has sent before it heard of a refusal", async () => {
   const { appends, clock, settled } = setUp((_, messages) => messages.map(() => 0));
   const before = appends.append("t", batchOf("a"));
-  const onAnswered = appends.postpone("t");
+  const onResponded = appends.postpone("t");
   const send = async (partition = "t") => {
     const [answer] = await settled([appends.append(partition, batchOf("b"))]);
     return answer === 0 ? "ok" : errorCodeOf(answer);
   };
   await clock.runFor(5000); // the answer waits for other partitions
   assert.deepEqual([await before, await send(), await send("u")], [0, "unavailable", "ok"]);
-  onAnswered();
+  onResponded();
   assert.equal(await send(), "unavailable");
   await clock.runFor(80);
   assert.equal(await send(), "ok");

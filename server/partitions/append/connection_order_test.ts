@@ -3,14 +3,14 @@ import { fake } from "../../../tests/helpers/fake.ts";
 import { crc32cByTables, DiskFullError, RecordReader } from "../../../storage/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { SeededRandom, SimClock } from "../../../tests/sim/world/mod.ts";
-import { producedBatch } from "../../../tests/helpers/messages/mod.ts";
+import { producedBatch } from "../../../tests/helpers/records/mod.ts";
 import {
   errorCodeOf,
   MemoryBudget,
   OutcomeUnknownError,
   SegmentClosedError,
 } from "../../common/mod.ts";
-import { Unpacking } from "../../messages/mod.ts";
+import { DecompressionBudget } from "../../records/mod.ts";
 import type { SegmentInfo } from "../../metadata/mod.ts";
 import type { BatchesWaiter } from "../../replication/mod.ts";
 import { Accumulator } from "./accumulator.ts";
@@ -26,7 +26,7 @@ const BATCHES = 30;
 interface Sent {
   readonly name: number;
   readonly sentMs: number;
-  answeredMs: number;
+  respondedMs: number;
   answer: unknown;
 }
 
@@ -86,7 +86,7 @@ async function run(seed: number): Promise<{ log: readonly number[]; sent: readon
       const name = n * CONNECTIONS + c;
       const batch = producedBatch({ values: Array.from({ length: name }, () => "") });
       const sentMs = clock.nowMs();
-      const note = (answer: unknown) => ({ name, sentMs, answeredMs: clock.nowMs(), answer });
+      const note = (answer: unknown) => ({ name, sentMs, respondedMs: clock.nowMs(), answer });
       answered.push(appends.append("t", batch).then(note, note));
       batch.fill(0); // the buffer of the session's next read
       if (random.chance(0.5)) await sleep(clock, random.between(0, 10));
@@ -104,12 +104,12 @@ Deno.test("ConnectionAppends keeps the order of each connection, whatever become
       const names = new Set(own.map(({ name }) => name));
       const appended = log.filter((name) => names.has(name));
       assert.deepEqual(appended, appended.toSorted((a, b) => a - b), `seed ${seed}`);
-      for (const { answer, answeredMs, name } of own) {
+      for (const { answer, respondedMs, name } of own) {
         if (typeof answer === "number") assert.equal(log[answer], name, `seed ${seed}`);
         if (log.includes(name)) continue;
         // ⛔ The client sends it again. What it had sent behind it by then must not come before that.
         const behind = own.find((one) =>
-          one.name > name && one.sentMs < answeredMs && log.includes(one.name)
+          one.name > name && one.sentMs < respondedMs && log.includes(one.name)
         );
         assert.equal(behind, undefined, `seed ${seed}: ${name} was given up`);
       }
@@ -134,7 +134,7 @@ class OwnSegment {
   readonly callers: BatchesWaiter[] = [];
   readonly appends: ({ names: number[] } & PromiseWithResolvers<number[]>)[] = [];
   isClosed = false;
-  isLed = true;
+  isLedLocally = true;
 
   constructor(number: number) {
     this.number = number;
@@ -175,13 +175,13 @@ function ownLeader() {
   const routes = fake<Routes>({
     memory: new MemoryBudget(clock),
     ...{ callLeader, nodeId: 1 },
-    unpacking: new Unpacking(clock),
+    unpacking: new DecompressionBudget(clock),
     partitionNow: (name: string) =>
       partitions[name] ??= { name, segments, topic: { settings: {} } },
     segments: {
       led(name: string) {
         assert.notEqual(name, "broken", "a bug");
-        return segments.findLast(({ isLed }) => isLed);
+        return segments.findLast(({ isLedLocally }) => isLedLocally);
       },
     },
   });
@@ -245,7 +245,7 @@ Deno.test("ConnectionAppends appends nothing to a segment that metadata has repl
   const { clock, segments, send } = await withThreeEarly();
   for (const { resolve } of segments[0]!.appends) resolve([0]);
   await clock.runFor(1);
-  segments.push(Object.assign(new OwnSegment(2), { isLed: false }));
+  segments.push(Object.assign(new OwnSegment(2), { isLedLocally: false }));
   await send(4);
   assert.equal(segments[0]!.appends.length, 3);
 });

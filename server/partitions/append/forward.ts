@@ -13,9 +13,9 @@ import {
   TransactionEndingError,
   wireMessage,
 } from "../../common/mod.ts";
-import type { AskCoordinator, BatchAnswer } from "../../replication/mod.ts";
+import type { VerifyTransaction, BatchResult } from "../../replication/mod.ts";
 import { binary, defineService, type Endpoints, rpc, serve } from "../../rpc/mod.ts";
-import { type AppendRequest, appendRequest, batchAnswer } from "../routing/messages.ts";
+import { type AppendRequest, appendRequest, batchResult } from "../routing/messages.ts";
 import { ifLeading, type Routes } from "../routing/routes.ts";
 
 /** What the coordinator says about the producer itself. After anything else the producer tries again. */
@@ -32,9 +32,9 @@ const REFUSALS: ReadonlySet<ErrorCode> = new Set([
 
 /** The response has an answer for each batch. `null`: the node doesn't lead the segment, and has done nothing. */
 export const APPEND_RPC = defineService("partitions", {
-  append: rpc<AppendRequest, readonly BatchAnswer[] | null>({
+  append: rpc<AppendRequest, readonly BatchResult[] | null>({
     request: binary(appendRequest),
-    response: binary(orNull(list(batchAnswer))),
+    response: binary(orNull(list(batchResult))),
   }),
 });
 
@@ -54,7 +54,7 @@ export function serveAppends(routes: Routes): Endpoints {
 export function sendToLeader(
   routes: Routes,
   { batch, hasPuts, partition, write }: Omit<AppendRequest, "segment">,
-): Promise<readonly BatchAnswer[]> {
+): Promise<readonly BatchResult[]> {
   return routes.callLeader(partition, ({ leader, number: segment }, timeoutMs) => {
     const request = { partition, segment, hasPuts, write, batch };
     if (leader === routes.nodeId) return appendAsLeader(routes, request);
@@ -71,7 +71,7 @@ export function sendToLeader(
 function appendAsLeader(
   routes: Routes,
   { batch, hasPuts, partition, segment, write }: AppendRequest,
-): Promise<readonly BatchAnswer[] | null> {
+): Promise<readonly BatchResult[] | null> {
   const led = routes.segments.led(partition);
   // Without a lease it would refuse, but an error costs more than this answer, and thousands of requests may wait.
   if (led?.number !== segment || !led.writer.hasLease) return Promise.resolve(null);
@@ -85,10 +85,10 @@ function joinFor(
   routes: Routes,
   partition: string,
   write: TransactionalWrite,
-): AskCoordinator {
-  const bornSegment = routes.partitionNow(partition)?.bornSegment ?? 0;
+): VerifyTransaction {
+  const topicEpoch = routes.partitionNow(partition)?.topicEpoch ?? 0;
   return ({ producerEpoch, producerId }) =>
-    routes.joinTransaction({ ...write, partition, bornSegment, producerId, producerEpoch }).catch(
+    routes.joinTransaction({ ...write, partition, topicEpoch, producerId, producerEpoch }).catch(
       (error) => {
         if (REFUSALS.has(errorCodeOf(error))) throw error;
         throw new TransactionEndingError(

@@ -14,7 +14,7 @@
 
 import { type Clock, listOf, type ShortLivedMap, type Timer } from "../../../world/mod.ts";
 import { UnavailableError, wireMessage } from "../../common/mod.ts";
-import { decodeBatchHeader, isSequencedBatch, SEQUENCES } from "../../messages/mod.ts";
+import { decodeBatchHeader, isSequencedBatch, SEQUENCES } from "../../records/mod.ts";
 import type { Accumulator } from "./accumulator.ts";
 import type {
   AppendListener,
@@ -27,7 +27,7 @@ import type {
  * How long batches are refused after one has failed, in milliseconds. The client sent them before it had the response.
  * Its retry backoff is longer: at least 80 ms with Kafka's defaults.
  */
-const REFUSE_AFTER_FAILURE_MS = 50;
+const REJECT_AFTER_FAILURE_MS = 50;
 /** Maximum number of early appends in a queue. ⛔ Each one completes the next, on the same stack. */
 const EARLY_APPENDS_MAX = 64;
 /** Maximum number of idle queues that a connection keeps. */
@@ -52,7 +52,7 @@ export class PartitionQueue implements AppendListener {
   /** Number of refused batches whose response the client may not have yet. */
   #postponed = 0;
   /** The successor of an idempotent batch that was just refused. It is refused, too. */
-  #nextRefused: { key: string; timer: Timer } | null = null;
+  #nextRejected: { key: string; timer: Timer } | null = null;
 
   constructor(partition: string, context: QueueContext) {
     this.#partition = partition;
@@ -107,7 +107,7 @@ export class PartitionQueue implements AppendListener {
   postpone(): () => void {
     this.#postponed++;
     return () =>
-      void this.#context.clock.after(REFUSE_AFTER_FAILURE_MS, () => {
+      void this.#context.clock.after(REJECT_AFTER_FAILURE_MS, () => {
         this.#postponed--;
         this.#maybeRemove();
       });
@@ -120,30 +120,30 @@ export class PartitionQueue implements AppendListener {
    * @throws {UnavailableError}
    */
   mustNotOvertake(batch: Uint8Array): void {
-    const next = this.#nextRefused;
+    const next = this.#nextRejected;
     if (this.#postponed === 0 && next === null) return;
     const { baseSequence, producerEpoch, producerId, recordCount } = decodeBatchHeader(batch);
     const keyOf = (sequence: number) => `${producerId} ${producerEpoch} ${sequence % SEQUENCES}`;
     if (this.#postponed === 0 && next?.key !== keyOf(baseSequence)) return this.#forgetNext();
     if (producerId >= 0n) {
       next?.timer.cancel();
-      const timer = this.#context.clock.after(REFUSE_AFTER_FAILURE_MS, () => {
+      const timer = this.#context.clock.after(REJECT_AFTER_FAILURE_MS, () => {
         this.#forgetNext();
         this.#maybeRemove();
       });
-      this.#nextRefused = { key: keyOf(baseSequence + recordCount), timer };
+      this.#nextRejected = { key: keyOf(baseSequence + recordCount), timer };
     }
     throw new UnavailableError("a batch before it was refused for now: send it again");
   }
 
   #forgetNext(): void {
-    this.#nextRefused?.timer.cancel();
-    this.#nextRefused = null;
+    this.#nextRejected?.timer.cancel();
+    this.#nextRejected = null;
   }
 
   #maybeRemove(): void {
     const { queues } = this.#context;
-    const isIdle = this.#inFlight === null && this.#postponed === 0 && this.#nextRefused === null;
+    const isIdle = this.#inFlight === null && this.#postponed === 0 && this.#nextRejected === null;
     if (isIdle && queues.size > IDLE_QUEUES_MAX) queues.delete(this.#partition);
   }
 }

@@ -22,9 +22,9 @@ import {
   maxTimestampOf,
   recordCountOf,
   type ValueBatches,
-} from "../../messages/mod.ts";
+} from "../../records/mod.ts";
 import { openSegmentOf } from "../../metadata/mod.ts";
-import type { BatchAnswer, BatchesWaiter, OpenSegment } from "../../replication/mod.ts";
+import type { BatchResult, BatchesWaiter, OpenSegment } from "../../replication/mod.ts";
 import { isNotLeading, type Routes } from "../routing/routes.ts";
 import type { BufferPool } from "./buffer_pool.ts";
 import type { Completions } from "./completions.ts";
@@ -71,7 +71,7 @@ export class PendingAppend implements BatchesWaiter {
   /** Whether a batch is from an idempotent producer. */
   isSequenced = false;
   /** Set by the local segment. ⛔ They count only after {@link resolve}. */
-  answers: readonly BatchAnswer[] = NO_ITEMS;
+  answers: readonly BatchResult[] = NO_ITEMS;
   #state: AppendState = "accumulating";
   /** See `AppendRequest.hasPuts`. */
   #hasPuts = false;
@@ -126,7 +126,7 @@ export class PendingAppend implements BatchesWaiter {
     values: readonly Uint8Array[],
     { encoder, nowMs, waiter }: { encoder: ValueBatches; nowMs: number; waiter: BatchWaiter },
   ): void {
-    const batches = encoder.packInto(this.#records, values, encoder.dateMs(nowMs));
+    const batches = encoder.encodeBatchesInto(this.#records, values, encoder.dateMs(nowMs));
     for (let index = 0; index < batches; index++) {
       this.#waiters = withItem(this.#waiters, index === 0 ? waiter : NO_WAITER);
     }
@@ -229,7 +229,7 @@ export class PendingAppend implements BatchesWaiter {
     else this.fail(this.#error);
   }
 
-  #succeed(answers: readonly BatchAnswer[]): void {
+  #succeed(answers: readonly BatchResult[]): void {
     this.#becomeDone();
     for (let index = 0; index < this.#waiters.length; index++) {
       const waiter = this.#waiters[index]!;

@@ -11,8 +11,8 @@
 
 import type { Crc32c } from "../../../storage/mod.ts";
 import { type Clock, listOf, ShortLivedMap } from "../../../world/mod.ts";
-import { RefusedError } from "../../common/mod.ts";
-import { ValueBatches } from "../../messages/mod.ts";
+import { RejectedError } from "../../common/mod.ts";
+import { ValueBatches } from "../../records/mod.ts";
 import { isCompacted, type PartitionInfo } from "../../metadata/mod.ts";
 import { type Accumulator, APPEND_TARGET_BYTES } from "./accumulator.ts";
 import type { BatchWaiter } from "./pending_append.ts";
@@ -85,7 +85,7 @@ export class PutProducer {
     const { name, topic } = puts.partition;
     if (isCompacted(topic)) {
       const advice = "send messages with a key, by HTTP or a Kafka client";
-      throw new RefusedError(`${name} is compacted: ${advice}`);
+      throw new RejectedError(`${name} is compacted: ${advice}`);
     }
     // ⛔ One append for all batches. Several could overtake each other when a segment ends.
     const append = this.#accumulator.join(name, puts.lengthBytes, false);

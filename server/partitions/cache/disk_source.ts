@@ -12,7 +12,7 @@ import type { Log } from "../../../storage/mod.ts";
 import { readMessagesBefore } from "../../replication/mod.ts";
 import type { RangeKind } from "./range_cache.ts";
 import { BUFFER_BYTES, type ReadBuffers, type ReadMemory } from "./read_buffers.ts";
-import { type PlacedEntries, sliceEntries, type WantedEntries } from "./record_slices.ts";
+import { type LocatedMessages, sliceMessages, type RequestedMessages } from "./record_slices.ts";
 
 /** Only reads with at least this limit prefetch, in bytes. */
 const PREFETCH_BYTES_MIN = 384 * 1024;
@@ -22,7 +22,7 @@ const PREFETCHES_MAX = 8;
 const EXTENSION_BYTES_MIN = 256 * 1024;
 
 /** Prefetched reads, by their log and the offset at which a consumer will continue. */
-const DISK_RANGES: RangeKind<PlacedEntries> = {
+const DISK_RANGES: RangeKind<LocatedMessages> = {
   isRemote: false,
   expiryMs: 1000,
   sizeOf: ({ bytes }) => bytes.buffer.byteLength,
@@ -30,12 +30,12 @@ const DISK_RANGES: RangeKind<PlacedEntries> = {
 };
 
 /** Entries of a log that holds their first offset. */
-export interface DiskRead extends WantedEntries {
+export interface DiskRead extends RequestedMessages {
   readonly log: Pick<Log, "readFromOffset">;
 }
 
 /** Returns no entries if the first one isn't written yet. The caller owns the bytes until it releases them. */
-export async function readFromDisk(memory: ReadMemory, wanted: DiskRead): Promise<PlacedEntries> {
+export async function readFromDisk(memory: ReadMemory, wanted: DiskRead): Promise<LocatedMessages> {
   if (wanted.maxBytes < PREFETCH_BYTES_MIN) return await readIntoBuffer(memory.buffers, wanted);
   const entries = await takePrefetched(memory, wanted) ??
     await readIntoBuffer(memory.buffers, wanted);
@@ -68,19 +68,19 @@ function maybePrefetch({ buffers, cache }: ReadMemory, wanted: DiskRead): void {
 async function takePrefetched(
   { cache }: ReadMemory,
   wanted: DiskRead,
-): Promise<PlacedEntries | null> {
+): Promise<LocatedMessages | null> {
   const range = cache.find(DISK_RANGES, wanted.log, wanted.offset);
   if (range === null) return null;
   cache.take(range);
   await range.arrival;
   const entries = range.value;
   // ⛔ This reader may have a lower bound: the prefetch may be for one that also reads open transactions.
-  if (entries?.count) return { ...entries, ...sliceEntries(entries, wanted) };
+  if (entries?.count) return { ...entries, ...sliceMessages(entries, wanted) };
   entries?.release?.();
   return null;
 }
 
-async function readIntoBuffer(buffers: ReadBuffers, wanted: DiskRead): Promise<PlacedEntries> {
+async function readIntoBuffer(buffers: ReadBuffers, wanted: DiskRead): Promise<LocatedMessages> {
   const { count, log, maxBytes, offset } = wanted;
   const turn = buffers.begin(count);
   if (turn !== undefined) await turn;
@@ -88,13 +88,13 @@ async function readIntoBuffer(buffers: ReadBuffers, wanted: DiskRead): Promise<P
     const window = buffers.take(maxBytes);
     const limits = window === undefined ? { maxBytes } : { maxBytes, window };
     const read = await readMessagesBefore(log, { offset, end: offset + count, limits });
-    let found: PlacedEntries = read.messages;
+    let found: LocatedMessages = read.messages;
     if (window === undefined) return found;
     const isInWindow = found.bytes.buffer === window.buffer;
     if (isInWindow && read.isCutShort) found = await extendRead(found, wanted, window);
     // Before the records in the window is a frame's header.
-    const roomBefore = isInWindow ? found.bytes.byteOffset : 0;
-    return { ...found, roomBefore, release: () => buffers.give(window) };
+    const headroomBefore = isInWindow ? found.bytes.byteOffset : 0;
+    return { ...found, headroomBefore, release: () => buffers.give(window) };
   } finally {
     buffers.end(count);
   }
@@ -105,10 +105,10 @@ async function readIntoBuffer(buffers: ReadBuffers, wanted: DiskRead): Promise<P
  * much as a third of a megabyte, however little it brings.
  */
 async function extendRead(
-  found: PlacedEntries,
+  found: LocatedMessages,
   { count, log, maxBytes, offset }: DiskRead,
   window: Uint8Array,
-): Promise<PlacedEntries> {
+): Promise<LocatedMessages> {
   const { bytes: { byteOffset, length }, firstOffset } = found;
   const from = firstOffset + found.count, end = offset + count;
   const room = window.subarray(byteOffset + length);

@@ -5,7 +5,7 @@
  * | ------ | -------------- | -------------------------------------- |
  * | disk (`disk_source.ts`) | the next read of a lagging consumer | the reader, which takes the buffer out of the cache |
  * | peer (`peer_source.ts`) | ranges of sealed segments, for all readers | the reader, which gets a copy |
- * | bucket (`bucket/bucket_reads.ts`) | blocks, indexes and manifests, for all readers | the cache: the reader copies them in the same turn |
+ * | bucket (`backup/bucket_reads.ts`) | blocks, indexes and manifests, for all readers | the cache: the reader copies them in the same turn |
  *
  * Queues and shared cursors keep the unread rest of their last read here, and fetches keep the lists of aborted transactions.
  * `read_buffers.ts` has the reusable buffers. This folder uses no other one of `partitions/`.

@@ -8,10 +8,10 @@
  */
 
 import { READ_BYTES_MAX } from "../../common/mod.ts";
-import type { ReplyMemory } from "../../rpc/mod.ts";
+import type { ResponseMemory } from "../../rpc/mod.ts";
 import type { CachedRange, Priority, RangeKind } from "./range_cache.ts";
 import type { ReadMemory } from "./read_buffers.ts";
-import { type PlacedEntries, sliceEntries, type WantedEntries } from "./record_slices.ts";
+import { type LocatedMessages, sliceMessages, type RequestedMessages } from "./record_slices.ts";
 
 /** Minimum that a range counts, in bytes. It bounds the number of ranges that a lookup passes. */
 const RANGE_BYTES_MIN = 64 * 1024;
@@ -28,15 +28,15 @@ export interface PeerSegment {
   /** Its number of entries. */
   readonly count: number;
   /** Reads entries from one of these nodes. A long response arrives in `memory`. */
-  readonly call: (wanted: WantedEntries, memory?: ReplyMemory) => Promise<PlacedEntries>;
+  readonly call: (wanted: RequestedMessages, memory?: ResponseMemory) => Promise<LocatedMessages>;
 }
 
 interface PeerRange {
-  readonly entries: PlacedEntries;
+  readonly entries: LocatedMessages;
   /** Whether it begins where another range ends. */
   readonly isSequential: boolean;
   /** The entries after the last read. The next read probably begins there, and needn't pass the others. */
-  rest: PlacedEntries;
+  rest: LocatedMessages;
 }
 
 /** By the log's name and offsets in the segment. */
@@ -52,8 +52,8 @@ const PEER_RANGES: RangeKind<PeerRange> = {
 export async function readFromPeer(
   memory: ReadMemory,
   segment: PeerSegment,
-  wanted: WantedEntries,
-): Promise<PlacedEntries> {
+  wanted: RequestedMessages,
+): Promise<LocatedMessages> {
   const { buffers, cache } = memory;
   const range = findOrLoad(memory, segment, { wanted, priority: "blocking" });
   if (range === null) return await segment.call(wanted);
@@ -63,7 +63,7 @@ export async function readFromPeer(
     const { end, error, value } = range;
     if (value === null) throw error;
     const from = value.rest.firstOffset <= wanted.offset ? value.rest : value.entries;
-    const found = sliceEntries(from, wanted), next = found.firstOffset + found.count;
+    const found = sliceMessages(from, wanted), next = found.firstOffset + found.count;
     const nextAt = found.bytes.byteOffset - from.bytes.byteOffset + found.bytes.length;
     value.rest = { bytes: from.bytes.subarray(nextAt), firstOffset: next, count: end - next };
     cache.touch(range, { isConsumed: next === end });
@@ -82,7 +82,7 @@ export async function readFromPeer(
 function findOrLoad(
   { buffers, cache }: ReadMemory,
   { call, count, logName }: PeerSegment,
-  { priority, wanted }: { wanted: WantedEntries; priority: Priority },
+  { priority, wanted }: { wanted: RequestedMessages; priority: Priority },
 ): CachedRange<PeerRange> | null {
   const { offset } = wanted, cached = cache.find(PEER_RANGES, logName, offset);
   if (cached !== null) return cached;

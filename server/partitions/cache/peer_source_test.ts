@@ -4,7 +4,7 @@ import { RecordBatchBuilder } from "../../../storage/mod.ts";
 import { newReadMemory } from "../../../tests/helpers/read_memory.ts";
 import { concatBytes } from "../../../world/mod.ts";
 import { type PeerSegment, readFromPeer } from "./peer_source.ts";
-import type { PlacedEntries, WantedEntries } from "./record_slices.ts";
+import type { LocatedMessages, RequestedMessages } from "./record_slices.ts";
 
 interface StoredRecord {
   bytes: Uint8Array;
@@ -43,7 +43,7 @@ class Segment implements PeerSegment {
   };
 
   /** What a replica returns: at least one record, otherwise within the limits. */
-  expected({ count, maxBytes, offset }: WantedEntries): PlacedEntries {
+  expected({ count, maxBytes, offset }: RequestedMessages): LocatedMessages {
     const from = this.records.findIndex(({ end }) => end > offset);
     let to = from, length = 0;
     for (; to < this.records.length; to++) {

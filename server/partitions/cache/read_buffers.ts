@@ -15,7 +15,7 @@ const COPIED_BYTES_MAX = 32 * 1024;
 /** Other reads below this size would block a large buffer until they are sent: they allocate their own. */
 const READ_BYTES_MIN = 128 * 1024;
 /** What is left free before a copy, for the header of a response. */
-const ROOM_BYTES = 64;
+const HEADROOM_BYTES = 64;
 /** Buffers that are kept while there are no reads. */
 const IDLE_BUFFERS_MAX = 16;
 /** Buffers that no read has needed for this long are dropped at the end of the next read, in milliseconds. */
@@ -84,11 +84,11 @@ export class ReadBuffers {
   }
 
   /** Copies shared records to memory that the reader may change, and may keep until it releases it. */
-  copyOf(shared: Uint8Array): { bytes: Uint8Array; roomBefore: number; release: () => void } {
-    const memory = this.takeFor(ROOM_BYTES + shared.length);
-    memory.set(shared, ROOM_BYTES);
-    const bytes = memory.subarray(ROOM_BYTES, ROOM_BYTES + shared.length);
-    return { bytes, roomBefore: ROOM_BYTES, release: () => this.give(memory) };
+  copyOf(shared: Uint8Array): { bytes: Uint8Array; headroomBefore: number; release: () => void } {
+    const memory = this.takeFor(HEADROOM_BYTES + shared.length);
+    memory.set(shared, HEADROOM_BYTES);
+    const bytes = memory.subarray(HEADROOM_BYTES, HEADROOM_BYTES + shared.length);
+    return { bytes, headroomBefore: HEADROOM_BYTES, release: () => this.give(memory) };
   }
 
   /** Returns memory that is no longer used. */

@@ -9,13 +9,13 @@ import { assertLocal } from "../../../world/mod.ts";
 import type { Entries } from "../../replication/mod.ts";
 
 /** Packed records without control records, and their offset. */
-export interface PlacedEntries extends Entries {
+export interface LocatedMessages extends Entries {
   /** Offset of the first message: before the requested one if that is inside a record. */
   firstOffset: number;
 }
 
 /** Committed messages of a segment. A read returns whole records: at least one, otherwise within the limits. */
-export interface WantedEntries {
+export interface RequestedMessages {
   /** Offset of the first message, counted from the segment's beginning. */
   offset: number;
   count: number;
@@ -24,16 +24,16 @@ export interface WantedEntries {
 }
 
 /** A position or an offset in a segment. */
-export interface SegmentPlace {
+export interface SegmentLocation {
   readonly by: "position" | "offset";
   readonly at: number;
 }
 
 /** Returns a view of the wanted entries. `entries` has their first offset. */
-export function sliceEntries(
-  { bytes, count, firstOffset }: PlacedEntries,
-  wanted: WantedEntries,
-): PlacedEntries {
+export function sliceMessages(
+  { bytes, count, firstOffset }: LocatedMessages,
+  wanted: RequestedMessages,
+): LocatedMessages {
   const { maxBytes, offset } = wanted;
   const isAll = offset === firstOffset && count <= wanted.count && bytes.length <= maxBytes;
   if (isAll) return { bytes, count, firstOffset };
@@ -49,7 +49,7 @@ export function sliceRecords(
     ReadResult,
     "bytes" | "firstOffset" | "firstPosition"
   >,
-  { at, by }: SegmentPlace,
+  { at, by }: SegmentLocation,
   { maxBytes, maxRecords = Infinity }: ReadLimits,
 ): ReadResult {
   const reader = new RecordReader(bytes), isByOffset = by === "offset";

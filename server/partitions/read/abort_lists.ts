@@ -13,10 +13,10 @@ import {
   abortList,
   BUCKET,
   mustBeStored,
-  NotYetError,
+  WouldBlockError,
   readAborts,
   type SegmentTarget,
-  type WantedAborts,
+  type AbortListQuery,
 } from "../../replication/mod.ts";
 import { binary, defineService, type Endpoints, rpc, serve } from "../../rpc/mod.ts";
 import type { RangeKind } from "../cache/mod.ts";
@@ -28,7 +28,7 @@ const RANGE_BYTES = 84;
 
 /** Reads lists of a replica. */
 export const ABORTS_RPC = defineService("partitions", {
-  aborts: rpc<SegmentTarget & WantedAborts, AbortList>({
+  aborts: rpc<SegmentTarget & AbortListQuery, AbortList>({
     request: binary(
       struct({ partition: string, segment: u32, position: u64, isLength: bool, knownBefore: u64 }),
     ),
@@ -44,7 +44,7 @@ export function serveAborts(routes: Routes): Endpoints {
 }
 
 /** A segment, and up to where its aborts are wanted. */
-export interface AbortSource extends SegmentTarget, Omit<WantedAborts, "knownBefore">, Patience {
+export interface AbortSource extends SegmentTarget, Omit<AbortListQuery, "knownBefore">, Patience {
   readonly replicas: readonly number[];
   /** Its entry, if it is sealed: see `StoredLogs`. */
   readonly known?: SegmentInfo;
@@ -108,9 +108,9 @@ export async function findAborts(
       if (cached !== null) cache.resize(cached);
     });
     // The bucket may need hundreds of requests, one after the other. They go on without this reader.
-    const isLeft = source.isImpatient && source.replicas.length === 0 &&
+    const isLeft = source.isNonBlocking && source.replicas.length === 0 &&
       await Promise.race([reading, routes.nextTurn().then(() => true)]);
-    if (isLeft) throw new NotYetError(reading.catch(() => {}));
+    if (isLeft) throw new WouldBlockError(reading.catch(() => {}));
     await reading;
   }
   return known.within(start, end);
@@ -132,7 +132,7 @@ async function readNew(routes: Routes, source: AbortSource, known: SegmentAborts
 /** Asks this node's replica first, then those of connected nodes, and the bucket last. */
 async function readAnywhere(
   routes: Routes,
-  wanted: AbortSource & WantedAborts,
+  wanted: AbortSource & AbortListQuery,
 ): Promise<AbortList> {
   const { nodeId, peers, segments } = routes, partition = routes.partitionNow(wanted.partition);
   const info = partition && segmentOf(partition, wanted.segment);

@@ -6,10 +6,10 @@
 
 import { RecordReader } from "../../../storage/mod.ts";
 import { UnavailableError } from "../../common/mod.ts";
-import { isTransactionalBatch, producerIdOf } from "../../messages/mod.ts";
+import { isTransactionalBatch, producerIdOf } from "../../records/mod.ts";
 import { type AbortedIn, foldedRangeOf, type SegmentInfo, segmentOf } from "../../metadata/mod.ts";
 import { type AbortedRange, mustReadManifest } from "../../replication/mod.ts";
-import type { PlacedEntries } from "../cache/mod.ts";
+import type { LocatedMessages } from "../cache/mod.ts";
 import { type AbortSource, findAborts } from "./abort_lists.ts";
 import type { PartitionView } from "../routing/watermarks.ts";
 import type { Routes } from "../routing/routes.ts";
@@ -20,15 +20,15 @@ import type { Routes } from "../routing/routes.ts";
  * @param records They lie before the view's last stable offset. Their offset is in the partition. ⛔ Their bytes are changed.
  * @throws {UnavailableError} as a rejection.
  */
-export function hideAborted(
+export function filterAborted(
   routes: Routes,
   view: PartitionView,
-  records: PlacedEntries,
+  records: LocatedMessages,
 ): Promise<void> | undefined {
   if (view.aborted.length === 0 && view.transactions.abortsAt === null) return undefined;
   const reader = new RecordReader(records.bytes);
   while (reader.next()) {
-    if (isInTransaction(reader)) return hideSome(routes, view, records);
+    if (isInTransaction(reader)) return filterSome(routes, view, records);
   }
 }
 
@@ -36,10 +36,10 @@ function isInTransaction({ bytes, isBatch, start }: RecordReader): boolean {
   return isBatch && isTransactionalBatch(bytes, start);
 }
 
-async function hideSome(
+async function filterSome(
   routes: Routes,
   view: PartitionView,
-  records: PlacedEntries,
+  records: LocatedMessages,
 ): Promise<void> {
   const offsets = { start: records.firstOffset, end: records.firstOffset + records.count };
   const byProducer = new Map<bigint, AbortedRange[]>();
@@ -58,7 +58,7 @@ async function hideSome(
     if (!isInTransaction(reader)) continue;
     const ranges = byProducer.get(producerIdOf(reader.bytes, reader.start)) ?? [];
     while (ranges.length > 0 && ranges.at(-1)!.last < offset) ranges.pop();
-    if (ranges.length > 0 && ranges.at(-1)!.first <= offset) reader.hideMessages();
+    if (ranges.length > 0 && ranges.at(-1)!.first <= offset) reader.blankMessages();
   }
 }
 
@@ -68,7 +68,7 @@ async function sourcesOf(
   view: PartitionView,
   { end, start }: { start: number; end: number },
 ): Promise<AbortSource[]> {
-  const { aborted, isImpatient, open, partition, transactions } = view;
+  const { aborted, isNonBlocking, open, partition, transactions } = view;
   const sources: AbortSource[] = [];
   const { name } = partition;
   for (let at = aborted.length - 1; at >= 0 && aborted[at]!.endOffset > start; at--) {
@@ -84,7 +84,7 @@ async function sourcesOf(
     }
     for (const known of found.reverse()) {
       const { length: position, number: segment, replicas } = known;
-      const source = { partition: name, segment, replicas, known, isImpatient };
+      const source = { partition: name, segment, replicas, known, isNonBlocking };
       sources.push({ ...source, position: position!, isLength: true });
     }
   }
@@ -105,13 +105,13 @@ async function sourcesOf(
 /** The folded segments that an item of the view's `aborted` stands for. `null`: some are no longer in a manifest. */
 async function foldedSourcesOf(
   { segments }: Routes,
-  { isImpatient, partition }: PartitionView,
+  { isNonBlocking, partition }: PartitionView,
   { end, endOffset, isFolded, segment, start }: AbortedIn & { start: number; end: number },
 ): Promise<SegmentInfo[] | null> {
   const range = foldedRangeOf(partition, segment);
   // ⛔ F5. The range may have been unfolded since the view was taken, and only its beginning folded again.
   if (range === undefined || range.baseOffset + range.count! < endOffset) return null;
-  const listed = await mustReadManifest(segments.manifests, { partition, range }, { isImpatient });
+  const listed = await mustReadManifest(segments.manifests, { partition, range }, { isNonBlocking });
   if (!isFolded) {
     const found = listed.withNumber(segment);
     return found === undefined ? null : [found];

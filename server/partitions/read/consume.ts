@@ -7,7 +7,7 @@
 import { bool, orNull, string, struct, u32 } from "../../../world/mod.ts";
 import { CONSUME_ENTRIES_MAX, MAX_BODY_BYTES } from "../../common/mod.ts";
 import { openSegmentOf } from "../../metadata/mod.ts";
-import { type ConsumedEntries, END_LOOK_MS_MAX, type EndQuestion } from "../../replication/mod.ts";
+import { type ConsumedEntries, LEADERSHIP_POLL_MS_MAX, type LeadershipCheck } from "../../replication/mod.ts";
 import { binary, defineService, type Endpoints, rpc, serve } from "../../rpc/mod.ts";
 import { consumedEntries, type ConsumeRequest } from "../routing/messages.ts";
 import { ifLeading, type Routes } from "../routing/routes.ts";
@@ -57,7 +57,7 @@ export function routeConsume(
 export async function routeConsumeAny(
   routes: Routes,
   partitions: readonly string[],
-  { askForEnds, count }: { askForEnds: () => EndQuestion; count: number },
+  { confirmLeadership, count }: { confirmLeadership: () => LeadershipCheck; count: number },
 ): Promise<ConsumedEntries> {
   const openSegments = () =>
     partitions.map((name) => routes.partitionNow(name)).map((known) =>
@@ -70,7 +70,7 @@ export async function routeConsumeAny(
       if (taken.count > 0) return { ...taken, isExhausted: false };
     }
     const isAnswered = isUnconfirmed &&
-      await askForEnds().answer((ageMs) => ageMs < END_LOOK_MS_MAX);
+      await confirmLeadership().answer((ageMs) => ageMs < LEADERSHIP_POLL_MS_MAX);
     if (isAnswered && openSegments().every((open, i) => open === before[i] && !open?.isSealing)) {
       break;
     }

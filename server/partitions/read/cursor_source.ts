@@ -7,8 +7,8 @@
 
 import { RecordReader } from "../../../storage/mod.ts";
 import { NotLeaderError } from "../../common/mod.ts";
-import { packValues, type StoredRecords } from "../../messages/mod.ts";
-import type { EntrySource, SourceValues } from "../../replication/mod.ts";
+import { encodeValues, type StoredRecords } from "../../records/mod.ts";
+import type { MessageSource, SourceValues } from "../../replication/mod.ts";
 import type { CachedRange, RangeKind } from "../cache/mod.ts";
 import type { Routes } from "../routing/routes.ts";
 import { lastStableOffsetOf, viewOf } from "../routing/watermarks.ts";
@@ -36,7 +36,7 @@ const CURSOR_VALUES: RangeKind<Chunk> = {
 };
 
 /** The source of one `SharedCursor`, which makes one read at a time, mostly in order. */
-export class CursorSource implements EntrySource {
+export class CursorSource implements MessageSource {
   readonly #routes: Routes;
   readonly #partition: string;
   /** What is left of the last fetch; `null`: nothing. */
@@ -54,20 +54,20 @@ export class CursorSource implements EntrySource {
     let chunk = this.#rest?.value;
     if (chunk?.nextOffset !== offset) {
       if (chunk === null) this.#aheadMax = 1;
-      this.#dropRest();
+      this.#dropRemainder();
       chunk = await this.#loadValues(offset, Math.max(limits.count, this.#aheadMax));
     }
     const values = handOut(chunk, limits);
     if (chunk.left === 0) {
       this.#aheadMax *= 2;
-      this.#dropRest();
+      this.#dropRemainder();
     } else {
       this.#rest ??= cache.put(CURSOR_VALUES, { key: this, value: chunk, priority: "blocking" });
     }
     return values;
   }
 
-  #dropRest(): void {
+  #dropRemainder(): void {
     if (this.#rest !== null) this.#routes.cache.remove(this.#rest);
     this.#rest = null;
   }
@@ -77,7 +77,7 @@ export class CursorSource implements EntrySource {
     const { unpacking } = this.#routes;
     const limits = { count: Infinity, maxBytes: VALUE_BYTES_MAX, unpacking };
     for (let from = offset;;) {
-      const { bytes, count, firstOffset, mustWait } = packValues(records, {
+      const { bytes, count, firstOffset, mustWait } = encodeValues(records, {
         ...limits,
         offset: from,
       });

@@ -10,7 +10,7 @@
 
 import { OffsetOutOfRangeError } from "../../common/mod.ts";
 import {
-  firstOffsetOf,
+  logStartOffsetOf,
   type FoldedRange,
   isFolded,
   openSegmentOf,
@@ -18,11 +18,11 @@ import {
   segmentAt,
   type SegmentInfo,
 } from "../../metadata/mod.ts";
-import { mustReadManifest, NotYetError } from "../../replication/mod.ts";
-import type { PlacedEntries } from "../cache/mod.ts";
+import { mustReadManifest, WouldBlockError } from "../../replication/mod.ts";
+import type { LocatedMessages } from "../cache/mod.ts";
 import type {
   Isolation,
-  OpenEntries,
+  OpenSegmentRecords,
   Patience,
   ReadRequest,
   Watermarks,
@@ -32,18 +32,18 @@ import {
   lastStableOffsetOf,
   type PartitionView,
   viewOf,
-  visibleEndOf,
+  visibleEndOffsetOf,
 } from "../routing/watermarks.ts";
-import { hideAborted } from "./aborted_records.ts";
-import type { FetchSpec, FoundEntries } from "./fetch_spec.ts";
+import { filterAborted } from "./aborted_records.ts";
+import type { FetchSpec, FetchedMessages } from "./fetch_spec.ts";
 import { awaitLocalReplica } from "./follower_reads.ts";
-import { askLeader, ledEndOf, readLedSegment } from "./leader_reads.ts";
+import { askLeader, leaderEndOffsetOf, readLeaderSegment } from "./leader_reads.ts";
 import { readLocalReplica, readSegment } from "./segment_reads.ts";
 
 const NO_BYTES = new Uint8Array(0);
 
 /** `"stale"`: the segment was sealed or rewritten during the read. The fetch starts again with the new metadata. */
-type SegmentResult = OpenEntries | "stale";
+type SegmentResult = OpenSegmentRecords | "stale";
 
 /**
  * Returns entries from an offset on, as many as one segment and the limits allow; none at the partition's end.
@@ -54,7 +54,7 @@ export function fetchPartition(
   routes: Routes,
   partition: string,
   spec: FetchSpec,
-): Promise<FoundEntries> {
+): Promise<FetchedMessages> {
   return tryFastPath(routes, partition, spec) ?? retryWhileStale(routes, partition, spec);
 }
 
@@ -66,19 +66,19 @@ function tryFastPath(
   routes: Routes,
   partition: string,
   spec: FetchSpec,
-): Promise<FoundEntries> | null {
+): Promise<FetchedMessages> | null {
   const { count, isUncommitted, maxBytes, offset, topicId = null } = spec;
   const known = routes.partitionNow(partition);
   if (known === undefined || count === 0 || topicId !== null) return null;
   const { baseOffset, number: segment } = openSegmentOf(known);
   const led = routes.segments.led(partition);
-  const startOffset = firstOffsetOf(known);
+  const startOffset = logStartOffsetOf(known);
   if (led?.number !== segment || offset < baseOffset || offset < startOffset) return null;
-  if (offset >= led.readableEnd || offset >= ledEndOf(led, spec)) return null;
+  if (offset >= led.readableEndOffset || offset >= leaderEndOffsetOf(led, spec)) return null;
   if (!isUncommitted && led.transactions.abortsAt !== null) return null;
   if (routes.mayMissTombstones(known)) return null;
   const request = { partition, segment, offset, count, maxBytes, isUncommitted, waitMs: 0 };
-  return readLedSegment(routes, led, request).then((entries) => ({
+  return readLeaderSegment(routes, led, request).then((entries) => ({
     ...entries,
     lastStableOffset: lastStableOffsetOf(entries),
     leaderEpoch: segment,
@@ -91,7 +91,7 @@ async function retryWhileStale(
   routes: Routes,
   partition: string,
   spec: FetchSpec,
-): Promise<FoundEntries> {
+): Promise<FetchedMessages> {
   for (let isRefreshed = false;;) {
     const known = await routes.mustFindPartition(partition, spec.topicId);
     if (!isRefreshed && spec.count > 0 && routes.mayMissTombstones(known)) {
@@ -99,15 +99,15 @@ async function retryWhileStale(
       isRefreshed = true;
       continue;
     }
-    const place = { topicId: routes.topicIds.of(known.topic), startOffset: firstOffsetOf(known) };
+    const place = { topicId: routes.topicIds.of(known.topic), startOffset: logStartOffsetOf(known) };
     try {
       mustBePossible(known, spec.offset);
-      if (spec.count === 0) return nothingAt(routes, viewOf(routes, known), spec.offset)!;
+      if (spec.count === 0) return emptyFetchAt(routes, viewOf(routes, known), spec.offset)!;
       const found = await readVisible(routes, known, spec);
       if (found !== "stale") return { ...found, ...place };
     } catch (error) {
       // If the partition was deleted during the fetch, the next round reports that.
-      if (routes.partitionNow(partition)?.bornSegment === known.bornSegment) throw error;
+      if (routes.partitionNow(partition)?.topicEpoch === known.topicEpoch) throw error;
     }
   }
 }
@@ -117,7 +117,7 @@ async function readVisible(
   routes: Routes,
   known: PartitionInfo,
   spec: FetchSpec,
-): Promise<FoundEntries | "stale"> {
+): Promise<FetchedMessages | "stale"> {
   const own = viewOf(routes, known);
   const view = isInZone(routes, own.open, spec) ? routes.followed.of(known).extend(own) : own;
   const entry = segmentAt(known, spec.offset);
@@ -131,9 +131,9 @@ async function readVisible(
   if (found === "stale") return found;
   const { highWatermark, transactions } = found;
   try {
-    const hidden = spec.isUncommitted ? undefined : hideAborted(
+    const hidden = spec.isUncommitted ? undefined : filterAborted(
       routes,
-      { ...view, highWatermark, transactions, isImpatient: spec.isImpatient },
+      { ...view, highWatermark, transactions, isNonBlocking: spec.isNonBlocking },
       found,
     );
     if (hidden !== undefined) await hidden;
@@ -171,13 +171,13 @@ async function readOpenSegment(
   spec: FetchSpec,
 ): Promise<SegmentResult> {
   const { open: segment, partition } = view, waitsForReplica = isInZone(routes, segment, spec);
-  if (spec.offset >= visibleEndOf(view, spec)) {
+  if (spec.offset >= visibleEndOffsetOf(view, spec)) {
     if (!waitsForReplica) return await askLeader(routes, view, spec);
     const followed = routes.followed.of(view.partition);
     const told = await askLeader(routes, view, { ...spec, count: 0, maxBytes: 0 });
     if (told === "stale") return told;
     followed.learn(told);
-    if (spec.offset >= visibleEndOf(told, spec)) return told;
+    if (spec.offset >= visibleEndOffsetOf(told, spec)) return told;
     view = followed.extend(view);
   }
   const request = boundedRequest(view, segment, spec);
@@ -195,7 +195,7 @@ async function readSealedSegment(
   { segment, spec }: { segment: SegmentInfo; spec: FetchSpec },
 ): Promise<SegmentResult> {
   const { offset } = spec, { open, partition } = view;
-  const told = offset < visibleEndOf(view, spec)
+  const told = offset < visibleEndOffsetOf(view, spec)
     ? view
     : await askLeader(routes, view, { offset: open.baseOffset, count: 0, maxBytes: 0 });
   if (told === "stale") return told;
@@ -211,7 +211,7 @@ async function readSealedSegment(
     const entries = local ?? await readSegment(routes, segment, request);
     return inPartition(entries, segment, told);
   } catch (error) {
-    if (error instanceof NotYetError) throw error;
+    if (error instanceof WouldBlockError) throw error;
     if (await routes.isReplaced(partition, segment)) return "stale";
     // If the entry was trimmed during the read, report that instead.
     const now = routes.partitionNow(partition.name);
@@ -226,7 +226,7 @@ function boundedRequest(
   { baseOffset, count, generation, number }: SegmentInfo,
   spec: FetchSpec,
 ): ReadRequest & Patience {
-  const end = Math.min(visibleEndOf(view, spec), baseOffset + (count ?? Infinity));
+  const end = Math.min(visibleEndOffsetOf(view, spec), baseOffset + (count ?? Infinity));
   return {
     partition: view.partition.name,
     segment: number,
@@ -234,16 +234,16 @@ function boundedRequest(
     offset: spec.offset - baseOffset,
     count: Math.min(spec.count, end - spec.offset),
     maxBytes: spec.maxBytes,
-    isImpatient: spec.isImpatient,
+    isNonBlocking: spec.isNonBlocking,
   };
 }
 
 /** Gives entries of a segment their offset in the partition, and the watermarks up to which they were read. */
 function inPartition(
-  entries: PlacedEntries,
+  entries: LocatedMessages,
   segment: SegmentInfo,
   { highWatermark, transactions }: Watermarks,
-): OpenEntries {
+): OpenSegmentRecords {
   const firstOffset = segment.baseOffset + entries.firstOffset;
   return { ...entries, firstOffset, highWatermark, transactions };
 }
@@ -258,7 +258,7 @@ function mustBePossible(partition: PartitionInfo, offset: number): void {
   if (offset > Number.MAX_SAFE_INTEGER) {
     throw new OffsetOutOfRangeError(`${offset} is beyond the end of ${partition.name}`);
   }
-  const first = firstOffsetOf(partition);
+  const first = logStartOffsetOf(partition);
   if (offset >= first) return;
   throw new OffsetOutOfRangeError(
     `${offset} is before ${first}, which is the first that is left in ${partition.name}`,
@@ -268,23 +268,23 @@ function mustBePossible(partition: PartitionInfo, offset: number): void {
 /**
  * Says that a partition ends at `offset`, as far as this node knows, if it leads it. `null`: `fetchPartition` knows more. A
  * consumer asks for all its partitions, again and again, and most of them have nothing new. ⛔ Tell it so only if this was
- * called after the answer to an `EndQuestion`.
+ * called after the answer to an `LeadershipCheck`.
  */
-export function nothingFrom(
+export function emptyFetchFrom(
   routes: Routes,
   partition: string,
   offset: number,
   isolation: Isolation = {},
-): FoundEntries | null {
+): FetchedMessages | null {
   const known = routes.partitionNow(partition);
   if (known === undefined) return null;
   const led = routes.segments.led(partition);
   const open = openSegmentOf(known);
-  if (led?.number !== open.number || ledEndOf(led, isolation) !== offset || !led.writer.mayBeEnd) {
+  if (led?.number !== open.number || leaderEndOffsetOf(led, isolation) !== offset || !led.writer.mayBeEnd) {
     return null;
   }
-  const { committedEnd: highWatermark, transactions } = led;
-  return nothingAt(
+  const { highWatermark, transactions } = led;
+  return emptyFetchAt(
     routes,
     { partition: known, open, aborted: known.aborted, highWatermark, transactions },
     offset,
@@ -292,13 +292,13 @@ export function nothingFrom(
 }
 
 /** Says that a partition has nothing for a reader at `offset`, as far as the view tells. `null`: the offset was trimmed. */
-export function nothingAt(
+export function emptyFetchAt(
   routes: Routes,
   view: PartitionView,
   offset: number,
-): FoundEntries | null {
+): FetchedMessages | null {
   const { highWatermark, open, partition } = view;
-  const startOffset = firstOffsetOf(partition);
+  const startOffset = logStartOffsetOf(partition);
   if (offset < startOffset) return null;
   return {
     bytes: NO_BYTES,

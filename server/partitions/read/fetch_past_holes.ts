@@ -9,10 +9,10 @@
 
 import { BATCH_MESSAGES_MAX, RecordBatchBuilder, RecordReader } from "../../../storage/mod.ts";
 import { errorCodeOf } from "../../common/mod.ts";
-import { isTransactionalBatch } from "../../messages/mod.ts";
+import { isTransactionalBatch } from "../../records/mod.ts";
 import { isHole, type PartitionInfo, segmentAt, segmentOf } from "../../metadata/mod.ts";
 import { fetchPartition } from "./fetch.ts";
-import type { FetchSpec, FoundEntries } from "./fetch_spec.ts";
+import type { FetchSpec, FetchedMessages } from "./fetch_spec.ts";
 import type { Routes } from "../routing/routes.ts";
 
 /** The offsets from `first` to `end`, exclusive. */
@@ -22,7 +22,7 @@ export interface OffsetRange {
 }
 
 /** The result of {@link fetchPastHoles}. */
-export interface EntriesAndLoss extends FoundEntries {
+export interface EntriesAndLoss extends FetchedMessages {
   /** Offsets whose messages are lost. They are blanks in `bytes`. */
   readonly lost?: readonly OffsetRange[];
 }
@@ -72,13 +72,13 @@ function firstUnknownOutcome(partition: PartitionInfo, offset: number): number {
 }
 
 /** ⛔ Each of these transactions may have been aborted, so none is delivered. */
-function withoutTransactions(found: FoundEntries): EntriesAndLoss {
+function withoutTransactions(found: FetchedMessages): EntriesAndLoss {
   const lost: OffsetRange[] = [];
   const reader = new RecordReader(found.bytes);
   for (let first = found.firstOffset!; reader.next(); first += reader.offsets) {
     if (!reader.isBatch || !isTransactionalBatch(reader.bytes, reader.start)) continue;
     lost.push({ first, end: first + reader.offsets });
-    reader.hideMessages();
+    reader.blankMessages();
   }
   return { ...found, lost };
 }

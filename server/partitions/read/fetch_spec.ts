@@ -21,7 +21,7 @@ export interface FetchSpec extends Isolation, Patience {
 }
 
 /** The result of a fetch: records as they are stored, without control records. Hidden batches are blanks. */
-export interface FoundEntries extends Entries {
+export interface FetchedMessages extends Entries {
   /** Offset of the first message in `bytes`: before the requested one if that lies inside a record. */
   firstOffset?: number;
   /** Number of the segment that the entries are in. */

@@ -5,7 +5,7 @@ import { newReadMemory } from "../../../tests/helpers/read_memory.ts";
 import { OffsetOutOfRangeError } from "../../common/mod.ts";
 import type { PartitionInfo } from "../../metadata/mod.ts";
 import { NO_TRANSACTIONS, type OpenSegment } from "../../replication/mod.ts";
-import { fetchPartition, nothingFrom } from "./fetch.ts";
+import { fetchPartition, emptyFetchFrom } from "./fetch.ts";
 import { readAsLeader } from "./leader_reads.ts";
 import { readResponse } from "../routing/messages.ts";
 import type { Routes } from "../routing/routes.ts";
@@ -16,8 +16,8 @@ const NO_ZONES = new ZoneTraffic(1, () => undefined);
 
 /** A node that leads t/1, which has one committed entry. */
 function leader(
-  lease: { isValid: boolean; isClosed?: boolean; isUnanswered?: boolean },
-): { routes: Routes; endWatcher: WatermarkWatcher; waits: number[] } {
+  lease: { isValid: boolean; isClosed?: boolean; isAwaitingResponse?: boolean },
+): { routes: Routes; watermarkWatcher: WatermarkWatcher; waits: number[] } {
   const entry = { ...batchOf(new Uint8Array(3)), firstPosition: 0, firstOffset: 0 };
   const log = { endOffset: 1, endPosition: 1, readFromOffset: () => Promise.resolve(entry) };
   const writer = {
@@ -25,9 +25,9 @@ function leader(
     get mayBeEnd() {
       return lease.isValid && !lease.isClosed;
     },
-    confirmEnd: () => Promise.resolve(writer.mayBeEnd && !lease.isUnanswered),
+    confirmHighWatermark: () => Promise.resolve(writer.mayBeEnd && !lease.isAwaitingResponse),
   };
-  const ends = { readableEnd: 1, committedEnd: 1, stableEnd: 1, transactions: NO_TRANSACTIONS };
+  const ends = { readableEndOffset: 1, highWatermark: 1, lastStableOffset: 1, transactions: NO_TRANSACTIONS };
   const led = fake<OpenSegment>({ number: 1, baseOffset: 0, ...ends, writer });
   const waits: number[] = [];
   const routes = fake<Routes>({
@@ -35,33 +35,33 @@ function leader(
     segments: { led: () => led, emitterOf: () => undefined },
     partitionNow: () => fake<PartitionInfo>({ segments: [{ number: 1, count: null }] }),
   });
-  const endWatcher = fake<WatermarkWatcher>({
+  const watermarkWatcher = fake<WatermarkWatcher>({
     waitForAny: (_places: unknown, waitMs: number) => {
       waits.push(waitMs);
       return { done: Promise.resolve().then(() => void (lease.isValid = false)) };
     },
   });
-  return { routes, endWatcher, waits };
+  return { routes, watermarkWatcher, waits };
 }
 
 const first = { partition: "t", segment: 1, offset: 0, count: 1, maxBytes: 100, waitMs: 0 };
 const beyond = { ...first, offset: 1 };
 
 Deno.test("readAsLeader() reports the partition's end only when a majority has answered", async () => {
-  const lease = { isValid: true, isUnanswered: false };
+  const lease = { isValid: true, isAwaitingResponse: false };
   const { routes } = leader(lease);
   assert.equal((await readAsLeader(routes, { ...first, count: 0 }))?.highWatermark, 1);
   assert.equal((await readAsLeader(routes, beyond))?.count, 0);
-  lease.isUnanswered = true;
+  lease.isAwaitingResponse = true;
   assert.equal(await readAsLeader(routes, { ...first, count: 0 }), null);
   assert.equal(await readAsLeader(routes, beyond), null);
 });
 
 Deno.test("readAsLeader() returns entries that come while it asks, without the answer", async () => {
-  const { routes } = leader({ isValid: true, isUnanswered: true });
-  const led = Object.assign(routes.segments.led("t")!, { committedEnd: 0, stableEnd: 0 });
+  const { routes } = leader({ isValid: true, isAwaitingResponse: true });
+  const led = Object.assign(routes.segments.led("t")!, { highWatermark: 0, lastStableOffset: 0 });
   const found = readAsLeader(routes, first);
-  led.committedEnd = led.stableEnd = 1;
+  led.highWatermark = led.lastStableOffset = 1;
   assert.equal((await found)?.count, 1);
 });
 
@@ -75,7 +75,7 @@ Deno.test("readAsLeader() doesn't report the partition's end from a closed segme
 Deno.test("readAsLeader() reads from another replica what is committed and not on this node's disk yet", async () => {
   const { routes } = leader({ isValid: true });
   const led = routes.segments.led("t")!;
-  Object.assign(led, { committedEnd: 2, stableEnd: 2, replicas: [1, 2] });
+  Object.assign(led, { highWatermark: 2, lastStableOffset: 2, replicas: [1, 2] });
   const reply = readResponse.encode({ ...batchOf(new Uint8Array(9)), firstOffset: 1 });
   const mustHold = () => assert.fail("its own replica doesn't have it");
   Object.assign(routes, {
@@ -106,35 +106,35 @@ Deno.test("longPollAsLeader() doesn't wait without a lease, and returns null if 
   assert.deepEqual(waits, [100]);
 });
 
-Deno.test("nothingFrom() answers only at the end of an open segment that this node leads with a lease", () => {
+Deno.test("emptyFetchFrom() answers only at the end of an open segment that this node leads with a lease", () => {
   const lease = { isValid: true, isClosed: false };
   const { routes } = leader(lease);
-  const known = { segments: [{ number: 1, baseOffset: 0, count: null }], hiddenBefore: 0 };
+  const known = { segments: [{ number: 1, baseOffset: 0, count: null }], deleteRecordsOffset: 0 };
   Object.assign(routes, { partitionNow: () => known, topicIds: { of: () => "id" } });
-  const { count, highWatermark, firstOffset, leaderEpoch, startOffset } = nothingFrom(
+  const { count, highWatermark, firstOffset, leaderEpoch, startOffset } = emptyFetchFrom(
     routes,
     "t",
     1,
   )!;
   assert.deepEqual([count, highWatermark, firstOffset, leaderEpoch, startOffset], [0, 1, 1, 1, 0]);
-  for (const offset of [0, 2]) assert.equal(nothingFrom(routes, "t", offset), null);
+  for (const offset of [0, 2]) assert.equal(emptyFetchFrom(routes, "t", offset), null);
   lease.isClosed = true; // the next segment may have entries already
-  assert.equal(nothingFrom(routes, "t", 1), null);
+  assert.equal(emptyFetchFrom(routes, "t", 1), null);
   lease.isClosed = false;
   lease.isValid = false;
-  assert.equal(nothingFrom(routes, "t", 1), null);
+  assert.equal(emptyFetchFrom(routes, "t", 1), null);
   lease.isValid = true;
-  known.hiddenBefore = 2; // deleted records: the offset is out of range
-  assert.equal(nothingFrom(routes, "t", 1), null);
-  known.hiddenBefore = 0;
+  known.deleteRecordsOffset = 2; // deleted records: the offset is out of range
+  assert.equal(emptyFetchFrom(routes, "t", 1), null);
+  known.deleteRecordsOffset = 0;
   known.segments[0]!.number = 2; // metadata is ahead of what this node leads
-  assert.equal(nothingFrom(routes, "t", 1), null);
+  assert.equal(emptyFetchFrom(routes, "t", 1), null);
 });
 
 Deno.test("fetchPartition() reads what this node leads, and looks further if that fails", async () => {
   const { routes } = leader({ isValid: false });
   const segment = { number: 1, baseOffset: 0, count: null, replicas: [] };
-  const known = { name: "t", segments: [segment], hiddenBefore: 0 };
+  const known = { name: "t", segments: [segment], deleteRecordsOffset: 0 };
   let asked = 0;
   Object.assign(routes, {
     partitionNow: () => known,
@@ -158,14 +158,14 @@ Deno.test("fetchPartition() reads what this node leads, and looks further if tha
 
 Deno.test("fetchPartition() asks no other node for an offset that no partition reaches", async () => {
   const segment = { number: 1, baseOffset: 0, count: null, leader: 2 };
-  const known = { name: "t", segments: [segment], hiddenBefore: 0 };
+  const known = { name: "t", segments: [segment], deleteRecordsOffset: 0 };
   const routes = fake<Routes>({
     partitionNow: () => known,
     topicIds: { of: () => "id" },
     mayMissTombstones: () => false,
     isReplaced: () => Promise.resolve(false),
     mustFindPartition: () => Promise.resolve(known),
-    segments: { led: () => undefined, replicas: { committedEntries: () => 0 } },
+    segments: { led: () => undefined, replicas: { committedMessageCount: () => 0 } },
     callLeader: () => assert.fail("it asks"),
   });
   for (const count of [0, 1]) {

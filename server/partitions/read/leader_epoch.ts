@@ -7,7 +7,7 @@
 
 import { FencedLeaderEpochError, UnknownLeaderEpochError } from "../../common/mod.ts";
 import {
-  firstOffsetOf,
+  logStartOffsetOf,
   lastNumberOf,
   openSegmentOf,
   type SegmentInfo,
@@ -31,7 +31,7 @@ export function checkLeaderEpoch(
   leaderEpoch: number,
 ): Promise<void> | undefined {
   const known = routes.partitionNow(partition);
-  const isKnown = known !== undefined && leaderEpoch >= known.bornSegment &&
+  const isKnown = known !== undefined && leaderEpoch >= known.topicEpoch &&
     leaderEpoch <= openSegmentOf(known).number;
   return isKnown ? undefined : checkNow(routes, partition, leaderEpoch);
 }
@@ -39,7 +39,7 @@ export function checkLeaderEpoch(
 async function checkNow(routes: Routes, partition: string, leaderEpoch: number): Promise<void> {
   await routes.refresh(`leader epoch ${leaderEpoch} of ${partition} is not known here`);
   const known = await routes.mustFindPartition(partition);
-  if (leaderEpoch < known.bornSegment) {
+  if (leaderEpoch < known.topicEpoch) {
     throw new FencedLeaderEpochError(
       `leader epoch ${leaderEpoch} of ${partition} is from before the topic was created again`,
     );
@@ -98,7 +98,7 @@ export async function routeEpochEnd(
       : [...await segmentsIn(routes, { partition: known, entry })].findLast(hasMessages);
     if (last !== undefined) break;
   }
-  const firstOffset = firstOffsetOf(known);
+  const firstOffset = logStartOffsetOf(known);
   if (last === undefined) return { leaderEpoch, endOffset: firstOffset }; // all of them are trimmed
   return {
     leaderEpoch: lastNumberOf(last),

@@ -22,7 +22,7 @@ function routesWith(known: Command[], news: Command[] = []) {
 
 const RECREATED: Command[] = [
   creation([1]),
-  { kind: "deleteTopic", topic: "t", bornSegment: 1 },
+  { kind: "deleteTopic", topic: "t", topicEpoch: 1 },
   creation([1], { firstSegment: 2 }),
 ];
 

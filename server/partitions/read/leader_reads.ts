@@ -12,7 +12,7 @@ import { binary, defineService, rpc } from "../../rpc/mod.ts";
 import { readFromDisk } from "../cache/mod.ts";
 import {
   type Isolation,
-  type OpenEntries,
+  type OpenSegmentRecords,
   type ReadOpenRequest,
   readOpenRequest,
   readOpenResponse,
@@ -49,8 +49,8 @@ export function askLeader(
   routes: Routes,
   { open: segment, partition: { name: partition } }: PartitionView,
   spec: FetchSpec,
-): Promise<OpenEntries | "stale"> {
-  return routes.callLeader<OpenEntries | "stale">(partition, async (open, timeoutMs) => {
+): Promise<OpenSegmentRecords | "stale"> {
+  return routes.callLeader<OpenSegmentRecords | "stale">(partition, async (open, timeoutMs) => {
     if (open !== segment) return "stale";
     return await sendToLeader(routes, { partition, segment: open.number, ...spec, waitMs: 0 }, {
       leader: open.leader,
@@ -63,7 +63,7 @@ async function sendToLeader(
   routes: Routes,
   request: ReadOpenRequest,
   { leader, timeoutMs }: { leader: number; timeoutMs: number },
-): Promise<OpenEntries | null> {
+): Promise<OpenSegmentRecords | null> {
   if (leader === routes.nodeId) return await readAsLeader(routes, request);
   const entries = await LEADER_READ_RPC.readOpen.call(routes.peers, leader, request, { timeoutMs });
   routes.zones.countReceived(leader, entries?.bytes.length ?? 0);
@@ -80,16 +80,16 @@ async function sendToLeader(
 export async function readAsLeader(
   routes: Routes,
   request: ReadOpenRequest,
-): Promise<OpenEntries | null> {
+): Promise<OpenSegmentRecords | null> {
   const led = ledBy(routes, request);
   if (led === null) return null;
   // Entries that come while it asks are returned without the answer: that may take seconds.
-  const isAboutEnd = () => request.count === 0 || request.offset >= ledEndOf(led, request);
+  const isAboutEnd = () => request.count === 0 || request.offset >= leaderEndOffsetOf(led, request);
   if (isAboutEnd()) {
-    const isEnd = await led.writer.confirmEnd(isAboutEnd);
+    const isEnd = await led.writer.confirmHighWatermark(isAboutEnd);
     if (ledBy(routes, request) !== led || (!isEnd && isAboutEnd())) return null;
   }
-  return await readLedSegment(routes, led, request);
+  return await readLeaderSegment(routes, led, request);
 }
 
 /**
@@ -98,25 +98,25 @@ export async function readAsLeader(
  * If this node's disk is slow, other replicas may have returned entries already that it has not written yet. Nobody may
  * be told that the partition ends before those.
  */
-export async function readLedSegment(
+export async function readLeaderSegment(
   routes: Routes,
   led: OpenSegment,
   request: ReadOpenRequest,
-): Promise<OpenEntries> {
+): Promise<OpenSegmentRecords> {
   const { offset, count, maxBytes } = request;
-  const { committedEnd: highWatermark, transactions } = led;
+  const { highWatermark, transactions } = led;
   if (offset > highWatermark) {
     throw new OffsetOutOfRangeError(
       `${offset} is beyond ${highWatermark}, which is the next one to come in ${request.partition}`,
     );
   }
-  const wanted = Math.min(count, ledEndOf(led, request) - offset);
+  const wanted = Math.min(count, leaderEndOffsetOf(led, request) - offset);
   if (wanted <= 0) {
     return { highWatermark, transactions, bytes: NO_BYTES, count: 0, firstOffset: offset };
   }
   const first = offset - led.baseOffset;
   const readOwnLog = async () => {
-    const count = Math.min(wanted, led.readableEnd - offset);
+    const count = Math.min(wanted, led.readableEndOffset - offset);
     if (count <= 0) throw new UnavailableError("the entries are on their way to this node's disk");
     return await readFromDisk(routes, { log: led.writer.log, offset: first, count, maxBytes });
   };
@@ -145,6 +145,6 @@ export function ledBy(routes: Routes, request: ReadOpenRequest): OpenSegment | n
 }
 
 /** Where a partition that this node leads ends at a reader's isolation level. */
-export function ledEndOf(led: OpenSegment, { isUncommitted }: Isolation): number {
-  return isUncommitted ? led.committedEnd : led.stableEnd;
+export function leaderEndOffsetOf(led: OpenSegment, { isUncommitted }: Isolation): number {
+  return isUncommitted ? led.highWatermark : led.lastStableOffset;
 }

@@ -25,6 +25,6 @@ export * from "./fetch_spec.ts";
 export * from "./folded_segments.ts";
 export * from "./leader_epoch.ts";
 export * from "./leader_reads.ts";
-export * from "./partition_ends.ts";
+export * from "./end_offsets.ts";
 export * from "./time_router.ts";
 export * from "./zone_fetch.ts";

@@ -19,15 +19,15 @@ import {
   defineService,
   type Endpoints,
   RemoteError,
-  type ReplyMemory,
+  type ResponseMemory,
   rpc,
   serve,
 } from "../../rpc/mod.ts";
 import {
-  type PlacedEntries,
+  type LocatedMessages,
   readFromDisk,
   readFromPeer,
-  type WantedEntries,
+  type RequestedMessages,
 } from "../cache/mod.ts";
 import { type Patience, type ReadRequest, readRequest, readResponse } from "../routing/messages.ts";
 import type { Routes } from "../routing/routes.ts";
@@ -57,7 +57,7 @@ export async function readSegment(
   routes: Routes,
   segment: HeldSegment | SegmentInfo,
   request: ReadRequest & Patience,
-): Promise<PlacedEntries> {
+): Promise<LocatedMessages> {
   const { replicas } = segment;
   try {
     if (replicas.length > 0 || !segment.stored) {
@@ -76,7 +76,7 @@ async function readAnyReplica(
   routes: Routes,
   segment: HeldSegment | SegmentInfo,
   request: ReadRequest,
-): Promise<PlacedEntries> {
+): Promise<LocatedMessages> {
   let failure: unknown = null;
   if (segment.replicas.includes(routes.nodeId)) {
     try {
@@ -85,7 +85,7 @@ async function readAnyReplica(
       failure = error;
     }
   }
-  const call = (wanted: WantedEntries, memory?: ReplyMemory) =>
+  const call = (wanted: RequestedMessages, memory?: ResponseMemory) =>
     callReplicas(routes, { segment, memory, failure }, { ...request, ...wanted });
   const { count = null } = segment;
   // An open segment isn't cached: a prefetch can't know how much of it is committed.
@@ -101,7 +101,7 @@ async function readAnyReplica(
 export async function readLocalReplica(
   routes: Routes,
   request: ReadRequest,
-): Promise<PlacedEntries> {
+): Promise<LocatedMessages> {
   const { segments } = routes;
   const log = segments.mustHold(request);
   if (log.endOffset <= request.offset) {
@@ -132,11 +132,11 @@ async function callReplicas(
   { nodeId, peers, zones }: Routes,
   { segment, memory, failure }: {
     segment: HeldSegment | SegmentInfo;
-    memory: ReplyMemory | undefined;
+    memory: ResponseMemory | undefined;
     failure: unknown;
   },
   request: ReadRequest,
-): Promise<PlacedEntries> {
+): Promise<LocatedMessages> {
   if (segment.replicas.length === 0) {
     throw new RemoteCorruptionError(
       `segment ${segment.number} of ${request.partition} is lost: the backup from which the cluster was ` +
@@ -173,9 +173,9 @@ async function readFromBucket(
   routes: Routes,
   known: SegmentInfo,
   request: ReadRequest & Patience,
-): Promise<PlacedEntries> {
-  const { count, isImpatient, offset } = request;
-  const log = mustBeStored(routes.segments.storedLogs, request, { isImpatient, known });
+): Promise<LocatedMessages> {
+  const { count, isNonBlocking, offset } = request;
+  const log = mustBeStored(routes.segments.storedLogs, request, { isNonBlocking, known });
   const maxBytes = Math.min(request.maxBytes, READ_BYTES_MAX);
   let memory = {};
   const copy = (shared: Uint8Array) => {

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { fake } from "../../../tests/helpers/fake.ts";
-import { encodeBatch } from "../../../tests/helpers/messages/mod.ts";
+import { encodeBatch } from "../../../tests/helpers/records/mod.ts";
 import { batchOf, crc32cByTables, type Log, RecordBatchBuilder } from "../../../storage/mod.ts";
 import { newReadMemory } from "../../../tests/helpers/read_memory.ts";
 import { newDrive, open } from "../../../tests/helpers/storage/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
-import { refusalOf, UnavailableError } from "../../common/mod.ts";
-import { Unpacking } from "../../messages/mod.ts";
+import { rejectionOf, UnavailableError } from "../../common/mod.ts";
+import { DecompressionBudget } from "../../records/mod.ts";
 import type { Segments } from "../../replication/mod.ts";
 import { RemoteError } from "../../rpc/mod.ts";
 import { readResponse } from "../routing/messages.ts";
@@ -39,7 +39,7 @@ function segmentsWith(written: () => boolean): Segments {
 
 /** The metadata of a node that knows one partition. */
 function knowing(segments: object[]) {
-  const known = { name: "t", segments, undecidedFrom: null, aborted: [], hiddenBefore: 0 };
+  const known = { name: "t", segments, firstUnstableOffset: null, aborted: [], deleteRecordsOffset: 0 };
   return {
     partitionNow: () => known,
     mustFindPartition: () => Promise.resolve(known),
@@ -52,7 +52,7 @@ function knowing(segments: object[]) {
 function withSealed({ baseOffset, count }: { baseOffset: number; count: number }) {
   const open = { number: 2, baseOffset: baseOffset + count, count: null };
   const segments = [{ number: 1, baseOffset, count, replicas: [2] }, open];
-  const replicas = { committedEntries: () => 0, transactionsOf: () => null };
+  const replicas = { committedMessageCount: () => 0, transactionsOf: () => null };
   return {
     ...knowing(segments),
     segments: { led: () => undefined, replicas },
@@ -91,7 +91,7 @@ Deno.test("readSegment() follows a segment that has moved before this node has l
   const stale = fake<SegmentInfo>({ number: 1, generation: 0, count: 1, replicas: [2] });
   const segments = [stale];
   let isMoved = false;
-  const { code, detail, message } = refusalOf(new UnavailableError("no replica is held here"));
+  const { code, detail, message } = rejectionOf(new UnavailableError("no replica is held here"));
   const reply = encodeResponse({ ...batchOf(new Uint8Array(3)), firstOffset: 0 });
   const routes = fake<Routes>({
     nodeId: 1,
@@ -123,7 +123,7 @@ Deno.test("CursorSource keeps what it has read ahead until it has returned all o
   const routes = fake<Routes>({
     nodeId: 1,
     ...newReadMemory(),
-    unpacking: new Unpacking(new SimClock()),
+    unpacking: new DecompressionBudget(new SimClock()),
     ...withSealed({ baseOffset: 0, count: 2 }),
     zones: NO_ZONES,
     peers: {
@@ -145,16 +145,16 @@ async function readerOfOpenSegment() {
   const log = store.create("t");
   for (let value = 0; value < 21; value++) await log.append(batchOf(Uint8Array.of(value)));
   const segments = [{ number: 1, baseOffset: 0, count: null, replicas: [1] }];
-  const transactions = { undecidedFrom: 3, abortsAt: null };
+  const transactions = { firstUnstableOffset: 3, abortsAt: null };
   // Without a readable end the fetch takes the general path, which asks for the replica.
-  const led = { number: 1, committedEnd: 20, readableEnd: 0, transactions };
+  const led = { number: 1, highWatermark: 20, readableEndOffset: 0, transactions };
   const clock = new SimClock(), memory = newReadMemory(clock);
   let reads = 0;
   const reader = new CursorSource(
     fake<Routes>({
       nodeId: 1,
       ...memory,
-      unpacking: new Unpacking(new SimClock()),
+      unpacking: new DecompressionBudget(new SimClock()),
       ...knowing(segments),
       segments: { led: () => led, mustHold: () => (reads++, log), emitterOf: () => undefined },
     }),
@@ -168,14 +168,14 @@ async function readerOfOpenSegment() {
 Deno.test("CursorSource reads ahead in the open segment, as far as it is decided", async () => {
   const { countAt, led, reads, store } = await readerOfOpenSegment();
   assert.deepEqual([await countAt(0, 1), await countAt(1, 9), reads()], [1, 2, 1]);
-  led.transactions.undecidedFrom = 5;
+  led.transactions.firstUnstableOffset = 5;
   assert.deepEqual([await countAt(3, 9), reads()], [2, 2]);
   await store.close();
 });
 
 Deno.test("CursorSource reads little ahead after it had to drop messages, and then more", async () => {
   const { clock, countAt, led, reads, store } = await readerOfOpenSegment();
-  led.transactions.undecidedFrom = 20;
+  led.transactions.firstUnstableOffset = 20;
   await countAt(0, 1);
   await clock.runFor(61_000); // the rest expires
   const readsAt: number[] = [];
@@ -204,7 +204,7 @@ Deno.test("CursorSource returns single messages of batches, and unpacks them onc
   const routes = fake<Routes>({
     nodeId: 1,
     ...newReadMemory(),
-    unpacking: new Unpacking(new SimClock()),
+    unpacking: new DecompressionBudget(new SimClock()),
     ...withSealed({ baseOffset: 10, count: 3 }),
     zones: NO_ZONES,
     peers: { isConnected: () => true, call: reply },

@@ -8,11 +8,11 @@
  */
 
 import { READ_BYTES_MAX } from "../../common/mod.ts";
-import { MessageReader, type StoredRecords } from "../../messages/mod.ts";
+import { MessageReader, type StoredRecords } from "../../records/mod.ts";
 import {
-  firstOffsetOf,
+  logStartOffsetOf,
   isHole,
-  isReleased,
+  isOffloaded,
   openSegmentOf,
   type PartitionInfo,
   type SegmentInfo,
@@ -20,7 +20,7 @@ import {
 import { RecordReader } from "../../../storage/mod.ts";
 import { targetOf } from "../../replication/mod.ts";
 import { fetchPartition } from "./fetch.ts";
-import type { FoundEntries } from "./fetch_spec.ts";
+import type { FetchedMessages } from "./fetch_spec.ts";
 import { findHighWatermark } from "./leader_reads.ts";
 import { segmentsIn } from "./folded_segments.ts";
 import type { Routes } from "../routing/routes.ts";
@@ -55,7 +55,7 @@ export async function routeOffsetAt(
 ): Promise<TimedOffset | null> {
   const firstOffset = () => {
     const known = routes.partitionNow(partition);
-    return known && firstOffsetOf(known);
+    return known && logStartOffsetOf(known);
   };
   for (;;) {
     const before = firstOffset();
@@ -79,7 +79,7 @@ async function findOffsetAt(
   if (timestampMs < 0) return null;
   const { known, openEnd, segments } = await segmentsNow(routes, partition);
   const topicId = routes.topicIds.of(known.topic);
-  const first = firstOffsetOf(known);
+  const first = logStartOffsetOf(known);
   const isSkipped = ({ count, timestampMsMax }: SegmentInfo) =>
     count !== null && timestampMsMax >= 0 && timestampMsMax < timestampMs;
   for (const entry of segments.filter((entry) => !isSkipped(entry))) {
@@ -123,7 +123,7 @@ async function largestTimestamp(routes: Routes, partition: string): Promise<numb
   const { known, openEnd, segments } = await segmentsNow(routes, partition);
   const topicId = routes.topicIds.of(known.topic);
   const lookup = new TimeLookup(routes, { partition, topicId, timestampMs: 0 });
-  const first = firstOffsetOf(known);
+  const first = logStartOffsetOf(known);
   let largestMs = -1;
   for (const entry of segments) {
     const isKnown = entry.timestampMsMax >= 0;
@@ -160,7 +160,7 @@ class TimeLookup {
 
   async find(messages: Range, segment: SegmentInfo): Promise<TimedOffset | null> {
     if (messages.start >= messages.end) return null;
-    const likely = isReleased(segment) ? await this.#blockIn(segment) : messages;
+    const likely = isOffloaded(segment) ? await this.#blockIn(segment) : messages;
     if (likely === null) return null;
     let start = Math.max(messages.start, likely.start);
     // Most segments without a time in metadata have none in their log, either.
@@ -233,7 +233,7 @@ class TimeLookup {
   async #fetch(
     offset: number,
     limits: { count: number; maxBytes: number },
-  ): Promise<FoundEntries & { firstOffset: number }> {
+  ): Promise<FetchedMessages & { firstOffset: number }> {
     const spec = { offset, ...limits, topicId: this.#topicId, isUncommitted: true };
     const found = await fetchPartition(this.#routes, this.#partition, spec);
     return { ...found, firstOffset: found.firstOffset ?? offset };

@@ -3,8 +3,8 @@ import { fake } from "../../../tests/helpers/fake.ts";
 import { type Log, RecordBatchBuilder } from "../../../storage/mod.ts";
 import { newReadMemory } from "../../../tests/helpers/read_memory.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
-import { Unpacking } from "../../messages/mod.ts";
-import { producedBatch, TightUnpacking } from "../../../tests/helpers/messages/mod.ts";
+import { DecompressionBudget } from "../../records/mod.ts";
+import { producedBatch, TightDecompression } from "../../../tests/helpers/records/mod.ts";
 import { type MetadataState, openSegmentOf } from "../../metadata/mod.ts";
 import { creation, sealing, stateAfter } from "../../../tests/helpers/metadata/mod.ts";
 import type { Routes } from "../routing/routes.ts";
@@ -36,7 +36,7 @@ function routesWith(
   return fake<Routes>({
     ...newReadMemory(),
     nodeId: 1,
-    unpacking: new Unpacking(new SimClock()),
+    unpacking: new DecompressionBudget(new SimClock()),
     topicIds: { of: () => "id" },
     mayMissTombstones: () => false,
     isReplaced: () => Promise.resolve(false),
@@ -46,7 +46,7 @@ function routesWith(
       emitterOf: () => undefined,
       led: () => undefined,
       mustHold: ({ segment }: { segment: number }) => logOf(segment)!,
-      replicas: { transactionsOf: () => null, committedEntries: () => 2 },
+      replicas: { transactionsOf: () => null, committedMessageCount: () => 2 },
     },
     callLeader: () => Promise.resolve({ highWatermark: end() }),
   });
@@ -111,14 +111,14 @@ Deno.test("routeOffsetAt() unpacks few of many batches that say a wrong time", a
       Promise.resolve({ bytes: records.copy().bytes, count, entryCount: count, firstOffset: 0 }),
   });
   const clock = new SimClock();
-  const unpacking: Unpacking = new TightUnpacking(clock, 1);
+  const unpacking: DecompressionBudget = new TightDecompression(clock, 1);
   let unpacked = 0;
   const spend = unpacking.spend.bind(unpacking);
   unpacking.spend = (...work) => (unpacked++, spend(...work));
   const routes = routesWith(state, { end: () => count, logOf: () => log });
   const { segments } = routes;
   Object.assign(segments, {
-    replicas: { transactionsOf: () => null, committedEntries: () => count },
+    replicas: { transactionsOf: () => null, committedMessageCount: () => count },
   });
   const found = routeOffsetAt({ ...routes, unpacking } as Routes, "t", 5000);
   assert.equal((await clock.settle(found, { maxMs: 1000 }))?.timestampMs, 5000);

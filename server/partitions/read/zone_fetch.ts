@@ -7,12 +7,12 @@
  */
 
 import { openSegmentOf, type PartitionInfo } from "../../metadata/mod.ts";
-import { viewOf, visibleEndOf } from "../routing/watermarks.ts";
-import { nothingAt } from "./fetch.ts";
-import type { FoundEntries } from "./fetch_spec.ts";
+import { viewOf, visibleEndOffsetOf } from "../routing/watermarks.ts";
+import { emptyFetchAt } from "./fetch.ts";
+import type { FetchedMessages } from "./fetch_spec.ts";
 import type { FollowedSegment } from "../routing/followed_segments.ts";
 import type { Isolation } from "../routing/messages.ts";
-import { findEnds } from "./partition_ends.ts";
+import { findEndOffsets } from "./end_offsets.ts";
 import type { Routes } from "../routing/routes.ts";
 
 /** If a leader confirms no end for this long, consumers are told to look for the leader, milliseconds. */
@@ -26,7 +26,7 @@ export interface ZoneFetchParts {
 }
 
 /** The question to a leader where one partition ends. */
-interface AskedEnd {
+interface PendingWatermark {
   readonly leader: number;
   readonly followed: FollowedSegment;
   isConfirmed: boolean;
@@ -37,7 +37,7 @@ interface AskedEnd {
  *
  * Most partitions of a request have nothing new. The follower says so without a call for each: it asks each leader once, while
  * the request waits. ⛔ An end is certain only after two responses, both requested after the fetch arrived: the leader's
- * ({@link isConfirmed}), and that to an `EndQuestion`, which shows that the segment is still open.
+ * ({@link isConfirmed}), and that to an `LeadershipCheck`, which shows that the segment is still open.
  */
 export class ZoneFetch {
   /** Whether this node is in the consumer's zone. */
@@ -45,9 +45,9 @@ export class ZoneFetch {
   readonly #parts: ZoneFetchParts;
   readonly #rack: string;
   readonly #mayRead: (partition: string) => boolean;
-  readonly #asked: Map<string, AskedEnd> = new Map();
+  readonly #asked: Map<string, PendingWatermark> = new Map();
   /** The entries of `#asked` that no call has named yet. */
-  #unsent: [partition: string, AskedEnd][] = [];
+  #unsent: [partition: string, PendingWatermark][] = [];
   readonly #calls: Set<Promise<void>> = new Set();
   /** When the last calls were sent, milliseconds. */
   #sentMs = 0;
@@ -84,38 +84,38 @@ export class ZoneFetch {
   }
 
   /**
-   * Like `nothingFrom()`, for a partition that this node follows. `"cutOff"`: its leader has not answered for a while.
+   * Like `emptyFetchFrom()`, for a partition that this node follows. `"cutOff"`: its leader has not answered for a while.
    *
    * @param leaderEpoch The consumer's; -1: it knows none.
    */
-  nothingFrom(
+  emptyFetchFrom(
     partition: string,
     { leaderEpoch, offset, ...isolation }: { offset: number; leaderEpoch: number } & Isolation,
-  ): FoundEntries | "cutOff" | null {
+  ): FetchedMessages | "cutOff" | null {
     const { routes } = this.#parts;
     const known = this.isLocal ? this.#find(partition) : undefined;
     if (known === undefined) return null;
     const { leader, number } = openSegmentOf(known);
     const isEpochKnown = leaderEpoch < 0 ||
-      (leaderEpoch >= known.bornSegment && leaderEpoch <= number);
+      (leaderEpoch >= known.topicEpoch && leaderEpoch <= number);
     if (leader === routes.nodeId || !isEpochKnown) return null;
     const followed = routes.followed.of(known);
     const view = followed.extend(viewOf(routes, known));
-    if (visibleEndOf(view, isolation) !== offset) return null;
-    const isCutOff = followed.unconfirmedMs > UNCONFIRMED_MS_MAX;
+    if (visibleEndOffsetOf(view, isolation) !== offset) return null;
+    const isNetworkIsolated = followed.unconfirmedMs > UNCONFIRMED_MS_MAX;
     // A refused fetch doesn't wait for its call. With a call for each, a client's retries would take all call slots.
-    const mayAsk = !isCutOff || followed.pendingCalls === 0;
+    const mayAsk = !isNetworkIsolated || followed.pendingCalls === 0;
     if (mayAsk && this.#asked.get(partition)?.followed !== followed) {
       const asked = { leader, followed, isConfirmed: false };
       this.#asked.set(partition, asked);
       this.#unsent.push([partition, asked]);
     }
-    if (isCutOff) return "cutOff";
-    return nothingAt(routes, view, offset);
+    if (isNetworkIsolated) return "cutOff";
+    return emptyFetchAt(routes, view, offset);
   }
 
-  /** Asks the leaders about the partitions that {@link nothingFrom} has answered for since the last call. */
-  askLeaders(): void {
+  /** Asks the leaders about the partitions that {@link emptyFetchFrom} has answered for since the last call. */
+  queryLeaders(): void {
     if (this.#unsent.length === 0) return;
     this.#sentMs = this.#parts.routes.nowMs();
     for (const asked of Map.groupBy(this.#unsent, ([, { leader }]) => leader).values()) {
@@ -152,10 +152,10 @@ export class ZoneFetch {
   }
 
   /** One call to one leader. Never rejects. */
-  async #ask(partitions: ReadonlyMap<string, AskedEnd>): Promise<void> {
+  async #ask(partitions: ReadonlyMap<string, PendingWatermark>): Promise<void> {
     const { routes } = this.#parts;
     for (const { followed } of partitions.values()) followed.pendingCalls++;
-    const ends = await findEnds(routes, partitions.keys());
+    const ends = await findEndOffsets(routes, partitions.keys());
     for (const [partition, asked] of partitions) {
       const { followed } = asked, told = ends.get(partition);
       followed.pendingCalls--;

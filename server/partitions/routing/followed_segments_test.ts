@@ -4,8 +4,8 @@ import type { PartitionInfo } from "../../metadata/mod.ts";
 import { NO_TRANSACTIONS } from "../../replication/mod.ts";
 import { FollowedSegment, FollowedSegments } from "./followed_segments.ts";
 
-const endAt = (highWatermark: number, undecidedFrom: number | null) => (
-  { highWatermark, transactions: { ...NO_TRANSACTIONS, undecidedFrom } }
+const endAt = (highWatermark: number, firstUnstableOffset: number | null) => (
+  { highWatermark, transactions: { ...NO_TRANSACTIONS, firstUnstableOffset } }
 );
 
 Deno.test("FollowedSegment keeps the latest end with its own transactions", () => {

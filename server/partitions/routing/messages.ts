@@ -28,14 +28,14 @@ import {
   u64,
 } from "../../../world/mod.ts";
 import {
-  type BatchAnswer,
+  type BatchResult,
   type ConsumedEntries,
   type TransactionSummary,
   transactionSummary,
 } from "../../replication/mod.ts";
 import { type Codec, RemoteError, type Reply } from "../../rpc/mod.ts";
-import { refusalOf, type TransactionalWrite } from "../../common/mod.ts";
-import type { PlacedEntries, WantedEntries } from "../cache/mod.ts";
+import { rejectionOf, type TransactionalWrite } from "../../common/mod.ts";
+import type { LocatedMessages, RequestedMessages } from "../cache/mod.ts";
 
 const NO_DETAIL = new Uint8Array(0);
 /** Records of this size are sent from where they are, bytes. Copying shorter ones costs less than a write. */
@@ -62,7 +62,7 @@ export interface ConsumeRequest {
 }
 
 /** Reads committed entries of a segment that the called node holds. */
-export interface ReadRequest extends WantedEntries {
+export interface ReadRequest extends RequestedMessages {
   partition: string;
   segment: number;
   /** Of the segment's log. Default: 0. */
@@ -93,7 +93,7 @@ export interface Watermarks {
 }
 
 /** Records of an open segment, with aborted ones; none if there is nothing for the reader at the offset yet. */
-export interface OpenEntries extends PlacedEntries, Watermarks {}
+export interface OpenSegmentRecords extends LocatedMessages, Watermarks {}
 
 /** Records that a client sends. They are read as a view. */
 const newRecords: Field<RecordBatch> = {
@@ -109,11 +109,11 @@ const newRecords: Field<RecordBatch> = {
 };
 
 /** An offset, an error with its code, or an offset with a time. */
-export const batchAnswer: Field<BatchAnswer> = {
+export const batchResult: Field<BatchResult> = {
   write(writer, answer) {
     if (typeof answer === "number") return void writer.u8(0).u64(answer);
     if ("appendMs" in answer) return void writer.u8(2).u64(answer.offset).u64(answer.appendMs);
-    const { code, message } = refusalOf(answer);
+    const { code, message } = rejectionOf(answer);
     writer.u8(1).u16(code).string(message);
   },
   read(reader) {
@@ -169,13 +169,13 @@ export const readOpenRequest: Field<ReadOpenRequest> = struct<ReadOpenRequest>({
 });
 
 /** Encoding releases the entries when they are no longer needed. */
-export const readResponse: Codec<PlacedEntries, Reply> = {
+export const readResponse: Codec<LocatedMessages, Reply> = {
   encode: (entries) => writeEntries(new ByteWriter(), entries),
   decode: (body) => readEntries(new ByteReader(body)),
 };
 
 /** The same. `null`: the node doesn't lead the segment, or it is closed. */
-export const readOpenResponse: Codec<OpenEntries | null, Reply> = {
+export const readOpenResponse: Codec<OpenSegmentRecords | null, Reply> = {
   encode(entries) {
     const writer = new ByteWriter().bool(entries !== null);
     if (entries === null) return writer.view;
@@ -195,24 +195,24 @@ export const readOpenResponse: Codec<OpenEntries | null, Reply> = {
 
 function writeEntries(
   writer: ByteWriter,
-  { bytes, count, firstOffset, release = () => {}, roomBefore }: PlacedEntries,
+  { bytes, count, firstOffset, release = () => {}, headroomBefore }: LocatedMessages,
 ): Reply {
   writer.u64(firstOffset).u32(count);
   if (bytes.length >= LONG_READ_BYTES) {
-    return { head: writer.view, rest: bytes, release, roomBefore };
+    return { head: writer.view, rest: bytes, release, headroomBefore };
   }
   writer.raw(bytes);
   release();
   return writer.view;
 }
 
-function readEntries(reader: ByteReader): PlacedEntries {
+function readEntries(reader: ByteReader): LocatedMessages {
   const firstOffset = reader.u64(), count = reader.u32();
   return { bytes: mustHoldRecords(reader.rest(), count), count, firstOffset };
 }
 
 /** Whether a reader waits for the bucket. */
 export interface Patience {
-  /** It doesn't: it gets a `NotYetError`, and the records are fetched for its next attempt. Default: false. */
-  isImpatient?: boolean | undefined;
+  /** It doesn't: it gets a `WouldBlockError`, and the records are fetched for its next attempt. Default: false. */
+  isNonBlocking?: boolean | undefined;
 }

@@ -7,7 +7,7 @@
 
 import { Backoff, type Clock, nextTurn, type Random, type Timer } from "../../../world/mod.ts";
 import {
-  type BornPartition,
+  type PartitionWithEpoch,
   type JoinTransaction,
   type MemoryBudget,
   NotLeaderError,
@@ -37,7 +37,7 @@ import {
   RemoteError,
   RpcCode,
 } from "../../rpc/mod.ts";
-import type { Unpacking } from "../../messages/mod.ts";
+import type { DecompressionBudget } from "../../records/mod.ts";
 import type { Segments } from "../../replication/mod.ts";
 import { type RangeCache, ReadBuffers } from "../cache/mod.ts";
 import { FollowedSegments } from "./followed_segments.ts";
@@ -67,7 +67,7 @@ export interface RoutesParts {
   peers: Peers;
   clock: Clock;
   random: Random;
-  unpacking: Unpacking;
+  unpacking: DecompressionBudget;
   memory: MemoryBudget;
   cache: RangeCache;
   joinTransaction: JoinTransaction;
@@ -118,7 +118,7 @@ export class Routes {
   readonly segments: Segments;
   readonly peers: Peers;
   readonly topicIds: TopicIds;
-  readonly unpacking: Unpacking;
+  readonly unpacking: DecompressionBudget;
   readonly memory: MemoryBudget;
   readonly joinTransaction: JoinTransaction;
   readonly followed: FollowedSegments = new FollowedSegments();
@@ -178,8 +178,8 @@ export class Routes {
   }
 
   /** Whether the partition was deleted, as far as this node knows. */
-  isDeleted({ bornSegment, partition }: BornPartition): boolean {
-    return this.#metadata.state.bornSegmentOf(partition) > bornSegment;
+  isDeleted({ topicEpoch, partition }: PartitionWithEpoch): boolean {
+    return this.#metadata.state.topicEpochOf(partition) > topicEpoch;
   }
 
   /**
@@ -258,7 +258,7 @@ export class Routes {
       return done;
     }, (error) => {
       this.forwarded.end(segment.leader);
-      if (wasCertainlyNotDone(error) || (isRead && isAnswerLost(error))) return otherwise();
+      if (wasCertainlyNotDone(error) || (isRead && isResponseLost(error))) return otherwise();
       throw asRequestError(error, partition, segment);
     });
   }
@@ -329,7 +329,7 @@ export class Routes {
     const sinceMs = this.#clock.nowMs() - REQUEST_TIMEOUT_MS;
     if (this.#startMs > sinceMs) return true; // after a start, not all nodes have been heard yet
     const heard = replicas.filter((id) =>
-      id === this.nodeId || this.peers.lastHeardMs(id) > sinceMs
+      id === this.nodeId || this.peers.lastContactMs(id) > sinceMs
     );
     return heard.length > replicas.length / 2;
   }
@@ -388,13 +388,13 @@ function wasCertainlyNotDone(error: unknown): boolean {
     (error instanceof RemoteError && error.code === RpcCode.overloaded);
 }
 
-function isAnswerLost(error: unknown): boolean {
+function isResponseLost(error: unknown): boolean {
   return error instanceof ConnectionLostError || error instanceof CallTimeoutError;
 }
 
 /** What a client is told of a call that has failed otherwise. */
 function asRequestError(error: unknown, partition: string, segment: SegmentInfo): unknown {
-  if (isAnswerLost(error)) {
+  if (isResponseLost(error)) {
     return new OutcomeUnknownError(
       `node ${segment.leader}, which leads segment ${segment.number} of ${partition}, did not answer: ` +
         `it may or may not have been done (${(error as Error).message})`,

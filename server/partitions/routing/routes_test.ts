@@ -25,7 +25,7 @@ function setUp() {
   const wakes: (() => void)[] = [];
   const away: { returned: Promise<void> | null } = { returned: null };
   const peers = {
-    lastHeardMs: (id: number) => silent.has(id) ? -Infinity : clock.nowMs(),
+    lastContactMs: (id: number) => silent.has(id) ? -Infinity : clock.nowMs(),
     isConnected: () => away.returned === null,
     connected: () => away.returned ?? Promise.resolve(),
   };
@@ -43,7 +43,7 @@ function setUp() {
 }
 
 const lost = new ConnectionLostError("it broke");
-const isAway = new PeerUnavailableError("it is away");
+const isNotServing = new PeerUnavailableError("it is away");
 
 Deno.test("Routes.callLeader() repeats only reads after a lost reply", async () => {
   const { clock, routes } = setUp();
@@ -58,7 +58,7 @@ Deno.test("Routes.callLeader() repeats only reads after a lost reply", async () 
 
 Deno.test("Routes.callLeader() says when a write was certainly not done", async () => {
   const { clock, routes } = setUp();
-  const attempt = () => Promise.reject(isAway);
+  const attempt = () => Promise.reject(isNotServing);
   const isUnavailable = (pattern: RegExp) => (error: unknown) =>
     error instanceof UnavailableError && pattern.test(error.message);
   await assert.rejects(
@@ -86,7 +86,7 @@ Deno.test("Routes.callLeader() asks a disconnected leader once, and again when i
   let asked = 0;
   const attempt = () => {
     asked++;
-    return away.returned === null ? Promise.resolve("done") : Promise.reject(isAway);
+    return away.returned === null ? Promise.resolve("done") : Promise.reject(isNotServing);
   };
   const answered = routes.callLeader("t", attempt);
   await clock.runFor(500);
@@ -118,7 +118,7 @@ Deno.test("Routes.callLeader() fails at once after others have waited in vain, u
   let isThere = false;
   const ask = async () => {
     const startMs = clock.nowMs();
-    const attempt = () => isThere ? Promise.resolve("done") : Promise.reject(isAway);
+    const attempt = () => isThere ? Promise.resolve("done") : Promise.reject(isNotServing);
     const outcome = await clock.settle(
       routes.callLeader("t", attempt).catch((error) => error.name),
     );
@@ -139,7 +139,7 @@ Deno.test("Routes.callLeader() fails at once if a majority of replicas is silent
   const { clock, routes, silent } = setUp();
   const waitedMs = async (isRead: boolean) => {
     const startMs = clock.nowMs();
-    const outcome = clock.settle(routes.callLeader("t", () => Promise.reject(isAway), { isRead }));
+    const outcome = clock.settle(routes.callLeader("t", () => Promise.reject(isNotServing), { isRead }));
     await assert.rejects(outcome, UnavailableError);
     return Math.round(clock.nowMs() - startMs);
   };

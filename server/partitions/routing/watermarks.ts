@@ -37,24 +37,24 @@ export function viewOf(
       partition,
       open,
       aborted,
-      highWatermark: led.committedEnd,
+      highWatermark: led.highWatermark,
       transactions: led.transactions,
     };
   }
   const target = { partition: name, segment: open.number };
-  const highWatermark = open.baseOffset + segments.replicas.committedEntries(target);
+  const highWatermark = open.baseOffset + segments.replicas.committedMessageCount(target);
   const transactions = segments.replicas.transactionsOf(target) ?? inheritedTransactions(partition);
   return { partition, open, aborted, highWatermark, transactions };
 }
 
 /** Offset of the first message of an open transaction, or the high watermark. */
 export function lastStableOffsetOf(
-  { highWatermark, transactions: { undecidedFrom } }: Watermarks,
+  { highWatermark, transactions: { firstUnstableOffset } }: Watermarks,
 ): number {
-  return undecidedFrom === null ? highWatermark : Math.min(highWatermark, undecidedFrom);
+  return firstUnstableOffset === null ? highWatermark : Math.min(highWatermark, firstUnstableOffset);
 }
 
 /** Where the partition ends at a reader's isolation level. */
-export function visibleEndOf(committed: Watermarks, { isUncommitted }: Isolation): number {
+export function visibleEndOffsetOf(committed: Watermarks, { isUncommitted }: Isolation): number {
   return isUncommitted ? committed.highWatermark : lastStableOffsetOf(committed);
 }

@@ -11,13 +11,13 @@ import type { Isolation } from "../routing/messages.ts";
 const PAUSE_MS = 10;
 
 /** What a caller waits for: entries from `offset` on. */
-export interface GrowthWait extends Isolation {
+export interface DataWaitTarget extends Isolation {
   readonly partition: string;
   readonly offset: number;
 }
 
 /** A wait for new entries. */
-export interface Growth {
+export interface DataWait {
   /** Resolves when one of the partitions has grown or changed, the time is up, or after `cancel`. Never rejects. */
   readonly done: Promise<void>;
   cancel(): void;
@@ -26,7 +26,7 @@ export interface Growth {
 }
 
 /** Options of `Broker.growth`. */
-export interface GrowthOptions {
+export interface DataWaitOptions {
   /** The client asks each node for the partitions that it leads, with one request: see `takeovers.ts`. */
   readonly followsLeaders?: boolean;
 }
@@ -34,11 +34,11 @@ export interface GrowthOptions {
 /** What one look has found. */
 export interface Look {
   /** That is enough, or there is nothing to wait for. */
-  readonly isEnough: boolean;
+  readonly isSatisfied: boolean;
   /** There is something, and more is wanted. */
   readonly isSome: boolean;
   /** Where more would be. */
-  readonly places: readonly GrowthWait[];
+  readonly places: readonly DataWaitTarget[];
   /** Frees the memory of what was found, since there will be another look. */
   readonly release?: (() => void) | undefined;
 }
@@ -49,9 +49,9 @@ export interface PollOptions {
   /** Longest time for all waits, milliseconds. */
   readonly waitMs: number;
   /** Begins to wait, as `Broker.growth` does. */
-  readonly growth: (places: readonly GrowthWait[], waitMs: number) => Growth;
+  readonly growth: (places: readonly DataWaitTarget[], waitMs: number) => DataWait;
   /** Resolves when the wait is over. The caller may cancel it. */
-  readonly wait: (growth: Growth) => Promise<void>;
+  readonly wait: (growth: DataWait) => Promise<void>;
   /** Whether to wait no more. */
   readonly isOver: () => boolean;
 }
@@ -67,7 +67,7 @@ export async function longPoll<Found extends Look>(
   for (let rounds = 0;; rounds++) {
     const found = await look();
     const nowMs = clock.nowMs();
-    if (found.isEnough || nowMs >= deadlineMs || isOver()) return found;
+    if (found.isSatisfied || nowMs >= deadlineMs || isOver()) return found;
     found.release?.();
     // A wait may end without new entries, for instance when a leader changes.
     if (found.isSome || rounds > 0) {
@@ -83,13 +83,13 @@ export async function longPoll<Found extends Look>(
 }
 
 /** The same wait, which also ends when one of the promises resolves. */
-export function orArrival(growth: Growth, arrivals: Iterable<Promise<void>>): Growth {
+export function orArrival(growth: DataWait, arrivals: Iterable<Promise<void>>): DataWait {
   for (const arrival of arrivals) arrival.then(() => growth.cancel());
   return growth;
 }
 
 /** A wait for nothing but the time. */
-function pause(clock: Clock, ms: number): Growth {
+function pause(clock: Clock, ms: number): DataWait {
   const { promise: done, resolve } = Promise.withResolvers<void>();
   const timer = clock.after(ms, resolve);
   const cancel = () => {

@@ -10,7 +10,7 @@ async function poll(found: number[], { overAfter = Infinity } = {}) {
     seen.looks++;
     seen.held++;
     const bytes = found.shift() ?? 0;
-    const state = { isEnough: bytes >= 100, isSome: bytes > 0 };
+    const state = { isSatisfied: bytes >= 100, isSome: bytes > 0 };
     return Promise.resolve({ ...state, bytes, places: [], release: () => void seen.held-- });
   };
   const polled = longPoll(look, {

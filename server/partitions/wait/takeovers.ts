@@ -32,7 +32,7 @@ export interface TakeoversParts {
   readonly clock: Pick<Clock, "nowMs">;
   readonly metadata: Pick<Metadata, "changeOf" | "state">;
   readonly peers: Pick<Peers, "disconnectedSinceMs">;
-  readonly endWatcher: Pick<WatermarkWatcher, "hurry">;
+  readonly watermarkWatcher: Pick<WatermarkWatcher, "hurry">;
   /** Whether the node isn't heard, or has said that it stops. */
   readonly isLeaving: (node: number) => boolean;
 }
@@ -70,11 +70,11 @@ export class Takeovers {
 
   /** Call it after each change of metadata. */
   changed(): void {
-    const { endWatcher, isLeaving, metadata: { state: { leads, nodes } } } = this.#parts;
+    const { watermarkWatcher, isLeaving, metadata: { state: { leads, nodes } } } = this.#parts;
     for (const id of nodes.keys()) {
       const before = this.#leads.get(id) ?? 0;
       this.#leads.set(id, leads.of(id));
-      if (leads.of(id) < before && isLeaving(id)) endWatcher.hurry();
+      if (leads.of(id) < before && isLeaving(id)) watermarkWatcher.hurry();
     }
   }
 }

@@ -13,7 +13,7 @@ async function waitsMs(replicas: number[]): Promise<number[]> {
     clock,
     metadata: { state, changeOf: (_, timeoutMs) => sleep(clock, timeoutMs) },
     peers: { disconnectedSinceMs: () => lostMs },
-    endWatcher: { hurry: () => {} },
+    watermarkWatcher: { hurry: () => {} },
     isLeaving: () => true,
   });
   const waits = [];

@@ -13,13 +13,13 @@ import { type Endpoints, serve } from "../../rpc/mod.ts";
 import {
   LEADER_READ_RPC,
   ledBy,
-  ledEndOf,
+  leaderEndOffsetOf,
   readAsLeader,
-  readLedSegment,
+  readLeaderSegment,
 } from "../read/leader_reads.ts";
-import { visibleEndOf } from "../routing/watermarks.ts";
-import type { GrowthOptions, GrowthWait } from "./long_poll.ts";
-import type { OpenEntries, ReadOpenRequest } from "../routing/messages.ts";
+import { visibleEndOffsetOf } from "../routing/watermarks.ts";
+import type { DataWaitOptions, DataWaitTarget } from "./long_poll.ts";
+import type { OpenSegmentRecords, ReadOpenRequest } from "../routing/messages.ts";
 import type { Routes } from "../routing/routes.ts";
 import type { Metrics } from "../../metrics/mod.ts";
 
@@ -27,19 +27,19 @@ import type { Metrics } from "../../metrics/mod.ts";
  * How long one call waits at the leader, milliseconds. A call stays open for that long after its clients have gone, and a
  * partition that this node leads is watched for as long: mostly they wait again soon.
  */
-const ASK_MS = 5000;
+const REMOTE_POLL_MS = 5000;
 /** A shorter wait ends on time, a longer one soon after that. */
 const SHORT_MS = 100;
 /** Pause after a failed call, unless metadata changes before, milliseconds. */
 const RETRY_MS = 50;
 /** Calls that wait at other nodes at the same time. Each one uses one of a connection's call slots. */
-export const ASKS_MAX = 4096;
+export const REMOTE_POLLS_MAX = 4096;
 /** Polling interval for partitions without a waiting call, milliseconds. */
 const POLL_MS = 1000;
 /** After a takeover, clients that follow leaders have found this node within so long, milliseconds. */
-export const HURRIED_FOR_MS = 1500;
+export const POST_FAILOVER_PERIOD_MS = 1500;
 /** Their longest wait meanwhile, milliseconds. */
-export const HURRIED_WAIT_MS = 40;
+export const POST_FAILOVER_WAIT_MS = 40;
 
 /** One waiting fetch. It may wait for several partitions. */
 export class WatermarkWait {
@@ -48,9 +48,9 @@ export class WatermarkWait {
    * {@link cancel}.
    */
   readonly done: Promise<void>;
-  /** See `GrowthOptions`. */
+  /** See `DataWaitOptions`. */
   readonly followsLeaders: boolean;
-  /** See `Growth`. */
+  /** See `DataWait`. */
   isLast = false;
   #resolve!: () => void;
   #timer: Timer | null = null;
@@ -58,7 +58,7 @@ export class WatermarkWait {
   readonly #watched: WatchedPartition[] = [];
   #hasEnded = false;
 
-  constructor({ followsLeaders = false }: GrowthOptions = {}) {
+  constructor({ followsLeaders = false }: DataWaitOptions = {}) {
     this.followsLeaders = followsLeaders;
     this.done = new Promise((resolve) => this.#resolve = resolve);
   }
@@ -128,7 +128,7 @@ export class WatermarkWatcher {
   readonly #committed: Map<string, WatchedPartition> = new Map();
   readonly #uncommitted: Map<string, WatchedPartition> = new Map();
   #asks = 0;
-  #hurriedUntilMs = -Infinity;
+  #shortWaitsUntilMs = -Infinity;
   #isClosed = false;
   readonly metrics: Metrics = [
     {
@@ -136,7 +136,7 @@ export class WatermarkWatcher {
       what: "long polls that it forwards to other leaders",
       advice: "At the limit its consumers get new messages up to a second late. " +
         "Add nodes to its zone, or let some consumers read at the leaders",
-      max: ASKS_MAX,
+      max: REMOTE_POLLS_MAX,
       use: () => ({ used: this.#asks }),
     },
   ];
@@ -165,14 +165,14 @@ export class WatermarkWatcher {
 
   /** The same until one of the partitions has such an entry. */
   waitForAny(
-    places: readonly GrowthWait[],
+    places: readonly DataWaitTarget[],
     timeoutMs: number,
-    options?: GrowthOptions,
+    options?: DataWaitOptions,
   ): WatermarkWait {
     const wait = new WatermarkWait(options);
-    if (wait.followsLeaders && this.#clock.nowMs() < this.#hurriedUntilMs) {
+    if (wait.followsLeaders && this.#clock.nowMs() < this.#shortWaitsUntilMs) {
       wait.isLast = true;
-      timeoutMs = Math.min(timeoutMs, HURRIED_WAIT_MS);
+      timeoutMs = Math.min(timeoutMs, POST_FAILOVER_WAIT_MS);
     }
     for (const { isUncommitted = false, partition, offset } of places) {
       if (!wait.hasEnded) wait.add(this.#watch(partition, isUncommitted), offset);
@@ -185,9 +185,9 @@ export class WatermarkWatcher {
   /** A partition was taken over: ends the waits of clients that follow leaders, and keeps their next ones short. */
   hurry(): void {
     const nowMs = this.#clock.nowMs();
-    const wasHurried = nowMs < this.#hurriedUntilMs;
-    this.#hurriedUntilMs = nowMs + HURRIED_FOR_MS;
-    if (wasHurried) return;
+    const wasWaitShortened = nowMs < this.#shortWaitsUntilMs;
+    this.#shortWaitsUntilMs = nowMs + POST_FAILOVER_PERIOD_MS;
+    if (wasWaitShortened) return;
     for (const { waits } of this.#allWatched()) {
       for (const wait of waits.keys()) {
         if (!wait.followsLeaders) continue;
@@ -229,9 +229,9 @@ export class WatermarkWatcher {
    * Reports the readable end of a partition that this node leads. Called in every commit cycle, so it is cheap if
    * nobody waits.
    */
-  grown(partition: string, end: number, stableEnd: number = end): void {
+  grown(partition: string, end: number, lastStableOffset: number = end): void {
     if (this.#uncommitted.size > 0) this.#uncommitted.get(partition)?.advance(end);
-    if (this.#committed.size > 0) this.#committed.get(partition)?.advance(Math.min(end, stableEnd));
+    if (this.#committed.size > 0) this.#committed.get(partition)?.advance(Math.min(end, lastStableOffset));
   }
 
   /** Ends all waits. Later ones end at once. */
@@ -247,7 +247,7 @@ export class WatermarkWatcher {
     while (watched.waits.size > 0 && !this.#isClosed) {
       const { segment } = watched;
       if (segment === undefined || openSegmentAt(this.#routes, partition) !== segment) break;
-      change ??= this.#routes.changeOf(partition, ASK_MS).then(() => {
+      change ??= this.#routes.changeOf(partition, REMOTE_POLL_MS).then(() => {
         change = null;
       });
       await Promise.race([this.#news(partition, { segment, watched, change }), change])
@@ -268,10 +268,10 @@ export class WatermarkWatcher {
     },
   ): Promise<void> {
     const { nodeId, segments } = this.#routes;
-    const undecidedFrom = watched.isUncommitted
+    const firstUnstableOffset = watched.isUncommitted
       ? null
-      : this.#routes.partitionNow(partition)?.undecidedFrom;
-    watched.advance(undecidedFrom ?? segment.baseOffset);
+      : this.#routes.partitionNow(partition)?.firstUnstableOffset;
+    watched.advance(firstUnstableOffset ?? segment.baseOffset);
     if (watched.waits.size === 0) return;
     if (segment.leader === nodeId) {
       const led = segments.led(partition);
@@ -280,11 +280,11 @@ export class WatermarkWatcher {
       // ⛔ Without a lease another node may lead the partition by now, so this node doesn't know its end. The waiting
       // fetches run again and report that.
       if (!led.writer.hasLease) return watched.wakeAll();
-      this.grown(partition, led.readableEnd, led.stableEnd);
+      this.grown(partition, led.readableEndOffset, led.lastStableOffset);
       return await change; // meanwhile `grown` is called
     }
-    if (this.#asks < ASKS_MAX) {
-      return await this.#ask(partition, { segment, watched, waitMs: ASK_MS });
+    if (this.#asks < REMOTE_POLLS_MAX) {
+      return await this.#ask(partition, { segment, watched, waitMs: REMOTE_POLL_MS });
     }
     const { end } = watched;
     await this.#ask(partition, { segment, watched, waitMs: 0 });
@@ -304,7 +304,7 @@ export class WatermarkWatcher {
     const followed = this.#routes.followed.of(this.#routes.partitionNow(partition)!);
     // A woken consumer waits again at once. It would cost a second call to learn again what the last response said.
     const { committed } = followed;
-    if (committed !== null) watched.advance(visibleEndOf(committed, watched));
+    if (committed !== null) watched.advance(visibleEndOffsetOf(committed, watched));
     if (watched.waits.size === 0) return;
     const nothing = {
       offset: watched.end,
@@ -316,7 +316,7 @@ export class WatermarkWatcher {
     const timeoutMs = waitMs + REQUEST_TIMEOUT_MS;
     const isWaiting = waitMs > 0;
     if (isWaiting) this.#asks++;
-    let reply: OpenEntries | null;
+    let reply: OpenSegmentRecords | null;
     try {
       reply = await LEADER_READ_RPC.readOpen.call(peers, segment.leader, request, { timeoutMs });
     } finally {
@@ -324,7 +324,7 @@ export class WatermarkWatcher {
     }
     if (reply === null) return await this.#routes.changeOf(partition, RETRY_MS);
     followed.learn(reply);
-    watched.advance(visibleEndOf(reply, watched));
+    watched.advance(visibleEndOffsetOf(reply, watched));
   }
 }
 
@@ -333,16 +333,16 @@ export class WatermarkWatcher {
  * clients. It learns how much is committed, and not that there is no more. So no majority has to confirm the response.
  */
 export async function longPollAsLeader(
-  { routes, endWatcher }: { routes: Routes; endWatcher: WatermarkWatcher },
+  { routes, watermarkWatcher }: { routes: Routes; watermarkWatcher: WatermarkWatcher },
   request: ReadOpenRequest,
-): Promise<OpenEntries | null> {
+): Promise<OpenSegmentRecords | null> {
   const { offset, waitMs } = request;
   if (waitMs === 0) return await readAsLeader(routes, request);
   const led = ledBy(routes, request);
   if (!led?.writer.mayBeEnd) return null;
-  if (offset >= ledEndOf(led, request)) await endWatcher.waitForAny([request], waitMs).done;
+  if (offset >= leaderEndOffsetOf(led, request)) await watermarkWatcher.waitForAny([request], waitMs).done;
   if (ledBy(routes, request) !== led || !led.writer.mayBeEnd) return null;
-  return await readLedSegment(routes, led, request);
+  return await readLeaderSegment(routes, led, request);
 }
 
 function openSegmentAt(routes: Routes, partition: string): SegmentInfo | undefined {
@@ -351,8 +351,8 @@ function openSegmentAt(routes: Routes, partition: string): SegmentInfo | undefin
 }
 
 /** Serves {@link LEADER_READ_RPC}. */
-export function serveLeaderReads(routes: Routes, endWatcher: WatermarkWatcher): Endpoints {
+export function serveLeaderReads(routes: Routes, watermarkWatcher: WatermarkWatcher): Endpoints {
   return serve(LEADER_READ_RPC, {
-    readOpen: (request) => longPollAsLeader({ routes, endWatcher }, request),
+    readOpen: (request) => longPollAsLeader({ routes, watermarkWatcher }, request),
   });
 }

@@ -7,7 +7,7 @@ import { PartitionWaiters } from "../../metadata/partition_waiters.ts";
 import { FollowedSegments } from "../routing/followed_segments.ts";
 import { type ReadOpenRequest, readOpenRequest, readOpenResponse } from "../routing/messages.ts";
 import type { Routes } from "../routing/routes.ts";
-import { ASKS_MAX, type WatermarkWait, WatermarkWatcher } from "./watermark_watcher.ts";
+import { REMOTE_POLLS_MAX, type WatermarkWait, WatermarkWatcher } from "./watermark_watcher.ts";
 import { NO_TRANSACTIONS } from "../../replication/mod.ts";
 
 const HERE = 1;
@@ -20,11 +20,11 @@ class Bench {
   readonly partitions: Map<string, PartitionInfo> = new Map();
   /** Offset after the leader's last entry. */
   readonly ends: Map<string, number> = new Map();
-  isCutOff = false;
+  isNetworkIsolated = false;
   /** Calls that wait at node 2: now, and the most at one time. */
   waiting = 0;
   mostWaiting = 0;
-  readonly endWatcher: WatermarkWatcher;
+  readonly watermarkWatcher: WatermarkWatcher;
 
   constructor() {
     const routes = {
@@ -38,7 +38,7 @@ class Bench {
           this.#answer(decodeField(readOpenRequest, body)),
       },
     };
-    this.endWatcher = new WatermarkWatcher(fake<Routes>(routes), this.clock);
+    this.watermarkWatcher = new WatermarkWatcher(fake<Routes>(routes), this.clock);
   }
 
   /** A partition with one open segment, its first. */
@@ -49,8 +49,8 @@ class Bench {
   }
 
   #led(partition: string) {
-    const writer = { hasLease: !this.isCutOff };
-    return { number: 1, readableEnd: this.ends.get(partition)!, stableEnd: Infinity, writer };
+    const writer = { hasLease: !this.isNetworkIsolated };
+    return { number: 1, readableEndOffset: this.ends.get(partition)!, lastStableOffset: Infinity, writer };
   }
 
   async #answer({ partition, waitMs }: ReadOpenRequest): Promise<Uint8Array> {
@@ -79,13 +79,13 @@ function isDone(wait: WatermarkWait): () => boolean {
 Deno.test("WatermarkWatcher.wait() ignores the known end of another segment", async () => {
   const bench = new Bench();
   bench.make("t", { leader: HERE, end: 1000 });
-  const old = isDone(bench.endWatcher.wait("t", 1000, 30_000));
+  const old = isDone(bench.watermarkWatcher.wait("t", 1000, 30_000));
   await bench.clock.runFor(10);
   bench.make("t", { leader: HERE, end: 0 });
-  const fresh = isDone(bench.endWatcher.wait("t", 0, 30_000));
+  const fresh = isDone(bench.watermarkWatcher.wait("t", 0, 30_000));
   await bench.clock.runFor(10);
   assert.deepEqual([old(), fresh()], [true, false]);
-  bench.endWatcher.grown("t", 1);
+  bench.watermarkWatcher.grown("t", 1);
   await bench.clock.runFor(1);
   assert.equal(fresh(), true);
 });
@@ -93,10 +93,10 @@ Deno.test("WatermarkWatcher.wait() ignores the known end of another segment", as
 Deno.test("WatermarkWatcher wakes all waits when the leader has no lease", async () => {
   const bench = new Bench();
   bench.make("t", { leader: HERE, end: 5 });
-  const done = isDone(bench.endWatcher.wait("t", 5, 30_000));
+  const done = isDone(bench.watermarkWatcher.wait("t", 5, 30_000));
   await bench.clock.runFor(6000);
   assert.equal(done(), false);
-  bench.isCutOff = true;
+  bench.isNetworkIsolated = true;
   await bench.clock.runFor(6000);
   assert.equal(done(), true);
 });
@@ -105,27 +105,27 @@ Deno.test("WatermarkWatcher.waitForAny() ends when one of the partitions grows, 
   const bench = new Bench();
   for (const partition of ["t", "u"]) bench.make(partition, { leader: HERE, end: 5 });
   const places = [{ partition: "u", offset: 5 }, { partition: "t", offset: 5 }];
-  const wait = bench.endWatcher.waitForAny([...places, { partition: "t", offset: 9 }], 30_000);
+  const wait = bench.watermarkWatcher.waitForAny([...places, { partition: "t", offset: 9 }], 30_000);
   const done = isDone(wait);
   await bench.clock.runFor(10);
   assert.equal(done(), false);
-  bench.endWatcher.grown("t", 6);
+  bench.watermarkWatcher.grown("t", 6);
   await bench.clock.runFor(1);
   assert.equal(done(), true);
-  assert.equal(bench.endWatcher.size, 0);
+  assert.equal(bench.watermarkWatcher.size, 0);
 });
 
 Deno.test("WatermarkWatcher knows what a partition has grown while nobody waited", async () => {
   const bench = new Bench();
   bench.make("t", { leader: HERE, end: 5 });
-  bench.endWatcher.wait("t", 5, 30_000).cancel();
-  const first = isDone(bench.endWatcher.wait("t", 5, 30_000));
+  bench.watermarkWatcher.wait("t", 5, 30_000).cancel();
+  const first = isDone(bench.watermarkWatcher.wait("t", 5, 30_000));
   await bench.clock.runFor(10);
-  bench.endWatcher.grown("t", 6);
+  bench.watermarkWatcher.grown("t", 6);
   await bench.clock.runFor(10);
   assert.equal(first(), true);
-  bench.endWatcher.grown("t", 7);
-  const [known, news] = [6, 7].map((at) => isDone(bench.endWatcher.wait("t", at, 30_000)));
+  bench.watermarkWatcher.grown("t", 7);
+  const [known, news] = [6, 7].map((at) => isDone(bench.watermarkWatcher.wait("t", at, 30_000)));
   await bench.clock.runFor(1);
   assert.deepEqual([known!(), news!()], [true, false]);
 });
@@ -133,11 +133,11 @@ Deno.test("WatermarkWatcher knows what a partition has grown while nobody waited
 Deno.test("WatermarkWatcher wakes a wait that begins after the leader has lost its lease", async () => {
   const bench = new Bench();
   bench.make("t", { leader: HERE, end: 5 });
-  const first = bench.endWatcher.wait("t", 5, 30_000);
+  const first = bench.watermarkWatcher.wait("t", 5, 30_000);
   await bench.clock.runFor(10);
   first.cancel();
-  bench.isCutOff = true;
-  const done = isDone(bench.endWatcher.wait("t", 5, 30_000));
+  bench.isNetworkIsolated = true;
+  const done = isDone(bench.watermarkWatcher.wait("t", 5, 30_000));
   await bench.clock.runFor(10);
   assert.equal(done(), true);
 });
@@ -145,17 +145,17 @@ Deno.test("WatermarkWatcher wakes a wait that begins after the leader has lost i
 Deno.test("WatermarkWatcher limits its waiting calls, and polls for the other partitions", async () => {
   const bench = new Bench();
   const waits: (() => boolean)[] = [];
-  for (let i = 0; i < ASKS_MAX + 100; i++) {
+  for (let i = 0; i < REMOTE_POLLS_MAX + 100; i++) {
     bench.make(`t${i}`, { leader: THERE, end: 5 });
-    waits.push(isDone(bench.endWatcher.wait(`t${i}`, 5, 30_000)));
+    waits.push(isDone(bench.watermarkWatcher.wait(`t${i}`, 5, 30_000)));
   }
   await bench.clock.runFor(4000);
-  assert.equal(bench.mostWaiting, ASKS_MAX);
+  assert.equal(bench.mostWaiting, REMOTE_POLLS_MAX);
   assert.equal(waits.some((done) => done()), false);
-  bench.ends.set(`t${ASKS_MAX + 50}`, 6);
+  bench.ends.set(`t${REMOTE_POLLS_MAX + 50}`, 6);
   await bench.clock.runFor(1500);
-  assert.equal(waits[ASKS_MAX + 50]!(), true);
+  assert.equal(waits[REMOTE_POLLS_MAX + 50]!(), true);
   await bench.clock.runFor(10_000);
-  assert.equal(bench.mostWaiting, ASKS_MAX);
-  bench.endWatcher.close();
+  assert.equal(bench.mostWaiting, REMOTE_POLLS_MAX);
+  bench.watermarkWatcher.close();
 });

@@ -10,14 +10,14 @@ import { isPinned, type SegmentInfo } from "../../metadata/mod.ts";
 import type { ReplicasParts } from "./replicas_parts.ts";
 
 /** What a disk keeps free when released segments come back: so many bytes, and this share of what it holds. */
-const RETURN_ROOM = { bytes: 1024 ** 3, share: 0.1 } as const;
+const REHYDRATION_FREE_SPACE = { bytes: 1024 ** 3, share: 0.1 } as const;
 /** The share of the volume that even the most urgent copy leaves free for appends. */
 export const FREE_SHARE_FLOOR_MIN = 0.02;
 
 type CopySpaceParts = Pick<ReplicasParts, "measure" | "metadata" | "nodeId" | "store">;
 
 /** Whether the bucket has the segment, and it gets more replicas than it has, as opposed to other ones. */
-export function isReturning(
+export function isRehydrating(
   { metadata }: CopySpaceParts,
   { info, partition: name }: { info: SegmentInfo | undefined; partition: string },
 ): boolean {
@@ -31,7 +31,7 @@ export async function mustHaveSpaceToReturn(parts: CopySpaceParts, bytes: number
   const { measure, nodeId, store } = parts;
   const free = (await measure?.())?.freeBytes ?? Infinity;
   const usedBytes = store.stats.fileBytes - store.unusedBytes;
-  const needed = bytes + Math.max(RETURN_ROOM.bytes, Math.ceil(RETURN_ROOM.share * usedBytes));
+  const needed = bytes + Math.max(REHYDRATION_FREE_SPACE.bytes, Math.ceil(REHYDRATION_FREE_SPACE.share * usedBytes));
   if (free >= needed) return;
   throw new UnavailableError(
     `the disk of node ${nodeId} has ${free} bytes free, and takes a segment that the bucket has only with ${needed}`,

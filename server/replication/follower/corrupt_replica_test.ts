@@ -117,7 +117,7 @@ Deno.test("Replicas continues with the replacement that the previous process had
 Deno.test("Replicas.collectGarbage() deletes replacements that nobody works on any more", async () => {
   const holder = await Holder.start();
   await holder.store.create(replacementLogName(target)).append(placed(0, "a").batch);
-  holder.state.apply({ kind: "deleteTopic", topic: "t", bornSegment: 1 }, []);
+  holder.state.apply({ kind: "deleteTopic", topic: "t", topicEpoch: 1 }, []);
   await holder.replicas.collectGarbage();
   assert.equal(holder.store.get(replacementLogName(target)), undefined);
 });

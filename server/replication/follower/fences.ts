@@ -287,7 +287,7 @@ export interface SettleParts {
   /** Whether no node will ever follow a writer of the segment again. */
   isEnded: (target: SegmentTarget) => boolean;
   /** There is no room to write the fences. This node can't follow metadata, and should get no new segments. */
-  onNoRoom: () => void;
+  onOutOfSpace: () => void;
   isStopped: () => boolean;
   clock: Clock;
   logger: Logger;
@@ -299,10 +299,10 @@ export interface SettleParts {
  * when that is done. Until then the node takes part in no segment.
  */
 export async function settleUncertain(parts: SettleParts): Promise<void> {
-  const { clock, fences, isEnded, isStopped, logger, metadata, nodeId, onNoRoom } = parts;
+  const { clock, fences, isEnded, isStopped, logger, metadata, nodeId, onOutOfSpace } = parts;
   if (fences.isCertain && !fences.hasUnclearedPowerLoss && fences.isWritten) return;
   while (!isStopped()) {
-    if (!fences.isWritten) onNoRoom();
+    if (!fences.isWritten) onOutOfSpace();
     try {
       await metadata.refresh();
       const uncertain = uncertainSegments(metadata.state, { id: nodeId, fences });
@@ -340,8 +340,8 @@ export function uncertainSegments(
     const open = openSegmentOf(partition);
     const { durability } = partition.topic;
     const isSynced = durability === null ? wasSynced : durability === "each";
-    const mayHaveForgotten = !isCertain || (hasUnclearedPowerLoss && !isSynced);
-    if (open.replicas.includes(node.id) && mayHaveForgotten) {
+    const mayHaveLostState = !isCertain || (hasUnclearedPowerLoss && !isSynced);
+    if (open.replicas.includes(node.id) && mayHaveLostState) {
       uncertain.push({ partition: partition.name, segment: open.number });
     }
   }

@@ -27,14 +27,14 @@ import {
 } from "../segment/mod.ts";
 
 /** Records, and their position in a segment's log. */
-export interface PlacedBatch {
+export interface LocatedBatch {
   /** Position of the first record. */
   position: number;
   batch: RecordBatch;
 }
 
 /** What a writer streams to a replica. */
-export interface StreamedBatch extends PlacedBatch {
+export interface StreamedBatch extends LocatedBatch {
   /** How many entries of the segment were committed when this was sent. */
   committed: number;
   /** What was undecided and aborted there. */
@@ -148,7 +148,7 @@ export class Replica {
   }
 
   /** Entries that are here and committed, as far as the writer has told. */
-  get committedEntries(): number {
+  get committedMessageCount(): number {
     return Math.min(this.#committed, this.entries);
   }
 
@@ -186,14 +186,14 @@ export class Replica {
    * After a gap nothing is appended, and the answer says where the end is. `copiedFrom`: the records come from that
    * node's replica, not from the writer.
    */
-  append(placed: PlacedBatch, options: { copiedFrom?: number } = {}): Promise<ReplicaExtent> {
+  append(placed: LocatedBatch, options: { copiedFrom?: number } = {}): Promise<ReplicaExtent> {
     const waiter = Promise.withResolvers<ReplicaExtent>();
     this.appendFor(waiter, placed, options.copiedFrom);
     return waiter.promise;
   }
 
   /** The same without a promise: a node may follow thousands of segments. The waiter may be called at once. */
-  appendFor(waiter: ExtentWaiter, { batch, position }: PlacedBatch, copiedFrom?: number): void {
+  appendFor(waiter: ExtentWaiter, { batch, position }: LocatedBatch, copiedFrom?: number): void {
     // No wait before the append, so that batches are appended in the order in which they arrive.
     const log = this.#log ??= openReplicaLog(this.#store, this.#name, this.#durability);
     const start = log.endPosition;

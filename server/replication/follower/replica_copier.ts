@@ -29,13 +29,13 @@ import {
   type SegmentTarget,
 } from "../segment/mod.ts";
 import { mustHaveSpaceToComplete } from "./copy_space.ts";
-import { type PlacedBatch, Replica } from "./replica.ts";
+import { type LocatedBatch, Replica } from "./replica.ts";
 import type { ReplicasParts } from "./replicas_parts.ts";
 
 /** Slices that a node takes at the same time. The Raft leader keeps this limit. It is low, so that clients aren't slowed down. */
 export const SLOTS_PER_NODE = 2;
 /** How long to wait before one piece tries a full disk again, milliseconds. */
-const ROOM_RETRY_MS = 5000;
+const DISK_SPACE_RETRY_MS = 5000;
 /**
  * How long to wait before a corrupt replica is copied anew on a full disk, milliseconds. Until then clients can use what
  * room there is.
@@ -112,9 +112,9 @@ export class ReplicaCopier {
         const sealedBytes = segmentWith(this.#parts.metadata(), replica)?.bytes ?? 0;
         await mustHaveSpaceToComplete(this.#parts, sealedBytes - (replica.log?.payloadBytes ?? 0));
       }
-      const position = replica.extent.end, placed = await this.#readPiece(replica, source);
+      const position = replica.extent.end, placed = await this.#readChunk(replica, source);
       mustBeginAt(placed, { position, replica, from: source.from });
-      await this.#appendPiece(replica, placed, source);
+      await this.#appendChunk(replica, placed, source);
     };
     await replica.settle();
     while (replica.extent.end < source.end) {
@@ -131,7 +131,7 @@ export class ReplicaCopier {
     try {
       for await (const placed of this.#pieces(replica, { ...slice, start, appends })) {
         bytes += placed.batch.bytes.length;
-        appends.push(handled(this.#appendPiece(replica, placed, slice)));
+        appends.push(handled(this.#appendChunk(replica, placed, slice)));
         if (appends.length > this.#inFlightMax / 2) await appends.shift();
       }
     } finally {
@@ -148,9 +148,9 @@ export class ReplicaCopier {
   async *#pieces(
     replica: Replica,
     slice: CopySlice & { start: number; appends: readonly unknown[] },
-  ): AsyncIterable<PlacedBatch> {
+  ): AsyncIterable<LocatedBatch> {
     const { appends, end, from, maxBytes, start } = slice, { target } = replica;
-    const requests: Promise<PlacedBatch>[] = [];
+    const requests: Promise<LocatedBatch>[] = [];
     for (let position = start, bytes = 0, piece = 0, ahead = 1; position < end;) {
       while (requests.length < Math.min(ahead, this.#inFlightMax - appends.length)) {
         const place = from === BUCKET ? { position } : { position: start, piece: piece++ };
@@ -180,7 +180,7 @@ export class ReplicaCopier {
    * Appends at once, or throws at once. Resolves when the piece is durable. ⛔ Appends nothing beyond a seal that is known
    * here: a second recovery may ask for more records.
    */
-  #appendPiece(replica: Replica, placed: PlacedBatch, { from }: CopySource): Promise<unknown> {
+  #appendChunk(replica: Replica, placed: LocatedBatch, { from }: CopySource): Promise<unknown> {
     const { partition, segment } = replica, { batch, position } = placed;
     if (position > replica.extent.end) {
       throw new UnavailableError(`this node's disk took back a part of ${partition}/${segment}`);
@@ -195,10 +195,10 @@ export class ReplicaCopier {
   }
 
   /** Reads the next records for a replica. */
-  async #readPiece(
+  async #readChunk(
     { target, extent: { end: position } }: Replica,
     { corrupt, end, from, replacement }: CopySource,
-  ): Promise<PlacedBatch> {
+  ): Promise<LocatedBatch> {
     const readHere = async (log: Log, maxBytes: number) => ({
       position,
       batch: await new BoundedLog(log, end).readAppendsAt(position, maxBytes),
@@ -265,7 +265,7 @@ export class ReplicaCopier {
 }
 
 function mustBeginAt(
-  placed: PlacedBatch,
+  placed: LocatedBatch,
   { from, position, replica }: { position: number; replica: Replica; from: number },
 ): void {
   if (placed.position === position && placed.batch.count > 0) return;
@@ -308,10 +308,10 @@ export class CopyLimiter {
   /** When the next piece may try a full disk. `null` while there is room. */
   #nextTryMs: number | null = null;
 
-  /** @param piecesMax Pieces that are copied at the same time. */
-  constructor(clock: Clock, piecesMax: number) {
+  /** @param chunksMax Pieces that are copied at the same time. */
+  constructor(clock: Clock, chunksMax: number) {
     this.#clock = clock;
-    this.#turns = new Semaphore(piecesMax);
+    this.#turns = new Semaphore(chunksMax);
   }
 
   /**
@@ -327,7 +327,7 @@ export class CopyLimiter {
         await copy();
         this.#nextTryMs = null;
       } catch (error) {
-        if (error instanceof DiskFullError) this.#waitForRoom();
+        if (error instanceof DiskFullError) this.#waitForDiskSpace();
         // The piece didn't get to the disk, for example because no node has it. Let another one try next: this one
         // might always be first.
         else if (isTrial) this.#nextTryMs = this.#clock.nowMs();
@@ -341,10 +341,10 @@ export class CopyLimiter {
       throw new DiskFullError("There was no room on disk a moment ago.");
     }
     // The other pieces wait for the result of this one.
-    this.#waitForRoom();
+    this.#waitForDiskSpace();
   }
 
-  #waitForRoom(): void {
-    this.#nextTryMs = this.#clock.nowMs() + ROOM_RETRY_MS;
+  #waitForDiskSpace(): void {
+    this.#nextTryMs = this.#clock.nowMs() + DISK_SPACE_RETRY_MS;
   }
 }

@@ -38,8 +38,8 @@ import {
   targetOf,
   type TransactionSummary,
 } from "../segment/mod.ts";
-import { isReturning, mustHaveSpaceToReturn } from "./copy_space.ts";
-import { PieceStreams } from "./piece_streams.ts";
+import { isRehydrating, mustHaveSpaceToReturn } from "./copy_space.ts";
+import { ChunkStreams } from "./chunk_streams.ts";
 import { type ExtentWaiter, Replica, type ReplicaExtent, type StreamedBatch } from "./replica.ts";
 import {
   type CopiedSlice,
@@ -71,7 +71,7 @@ const DELETES_MAX = 256;
  * What a replica answers to its writer: how much it has, or that it doesn't follow this writer any more. `failed`: it could
  * not take the records, or didn't answer.
  */
-export type ReplicateAnswer = ReplicaExtent | "refused" | "failed";
+export type ReplicateResponse = ReplicaExtent | "refused" | "failed";
 
 /** The segment that a message to a replica is for. */
 export interface StreamTarget extends PartitionKey {
@@ -80,11 +80,11 @@ export interface StreamTarget extends PartitionKey {
 
 /** Learns what became of a message to a replica. */
 export interface ReplicateListener {
-  onAnswer(answer: ReplicateAnswer): void;
+  onResponse(answer: ReplicateResponse): void;
 }
 
 /** What a fenced replica answers to a recovery. */
-export interface FenceAnswer {
+export interface FenceResponse {
   /** Durable records. */
   length: number;
   /** Entries among them. */
@@ -122,18 +122,18 @@ class StreamedAppend implements ExtentWaiter {
   ) {}
 
   resolve(extent: ReplicaExtent): void {
-    this.listener.onAnswer(this.replicas.answerTo(this, extent));
+    this.listener.onResponse(this.replicas.responseTo(this, extent));
   }
 
   reject(): void {
-    this.listener.onAnswer("failed");
+    this.listener.onResponse("failed");
   }
 }
 
 /** One per node. */
 export class Replicas {
   /** Reads for the copies that other nodes take from this one. */
-  readonly pieces: PieceStreams;
+  readonly pieces: ChunkStreams;
   readonly #parts: ReplicasParts;
   /** By log name: replicas of segments that aren't sealed, and of sealed ones that are being cut or completed. */
   readonly #live: Map<string, Replica> = new Map();
@@ -171,7 +171,7 @@ export class Replicas {
     });
     this.#copier = new ReplicaCopier(parts);
     this.#digests = new SharedDigests(parts);
-    this.pieces = new PieceStreams({ crc32c: parts.crc32c, digests: this.#digests });
+    this.pieces = new ChunkStreams({ crc32c: parts.crc32c, digests: this.#digests });
     this.#unregisteredCopies = new UnregisteredCopies(
       parts.clock,
       parts.store.list().map(({ name }) => name),
@@ -220,7 +220,7 @@ export class Replicas {
         replica.log?.certain === true;
       if (!isKnown) {
         const target = { partition: partitionName(to.topic, to.index), segment: to.segment };
-        if (!this.#mayFollow(from, target)) return listener.onAnswer("refused");
+        if (!this.#mayFollow(from, target)) return listener.onResponse("refused");
         followed.set(to, replica = this.#replicaOf(target));
         replica.leader = from;
       }
@@ -230,7 +230,7 @@ export class Replicas {
       if (streamed.batch.count === 0) append.resolve(replica!.extent);
       else replica!.appendFor(append, streamed);
     } catch {
-      listener.onAnswer("failed");
+      listener.onResponse("failed");
     }
   }
 
@@ -249,7 +249,7 @@ export class Replicas {
   }
 
   /** For its appends. ⛔ Checks again when the records are durable: a fence may have come meanwhile. */
-  answerTo({ followed, from, replica }: StreamedAppend, extent: ReplicaExtent): ReplicateAnswer {
+  responseTo({ followed, from, replica }: StreamedAppend, extent: ReplicaExtent): ReplicateResponse {
     try {
       const isKnown = followed === this.#followedNow() && replica.log?.certain === true;
       if (!isKnown && !this.#mayFollow(from, replica)) return "refused";
@@ -261,9 +261,9 @@ export class Replicas {
   }
 
   /** How many entries of an open segment may be read here: those that its writer has told are committed. */
-  committedEntries(target: SegmentTarget): number {
+  committedMessageCount(target: SegmentTarget): number {
     const name = logNameOf(target);
-    return this.#live.get(name)?.committedEntries ?? 0;
+    return this.#live.get(name)?.committedMessageCount ?? 0;
   }
 
   /** What the writer has told with that; `null`: nothing. */
@@ -272,7 +272,7 @@ export class Replicas {
   }
 
   /** The extent of the replica, for a writer that begins to stream. */
-  async probe(from: number, target: SegmentTarget): Promise<ReplicateAnswer> {
+  async probe(from: number, target: SegmentTarget): Promise<ReplicateResponse> {
     if (!this.#isReady) await this.#waitUntilReady();
     if (!this.#mayFollow(from, target)) return "refused";
     const replica = this.#replicaOf(target);
@@ -290,7 +290,7 @@ export class Replicas {
    *
    * @throws {UnavailableError} until then.
    */
-  async fence(target: SegmentTarget): Promise<FenceAnswer> {
+  async fence(target: SegmentTarget): Promise<FenceResponse> {
     mustNotBeDeleted(this.#parts.metadata(), target);
     const durable = this.#parts.fences.add(target);
     this.#parts.onFenced(target.partition, target.segment);
@@ -321,7 +321,7 @@ export class Replicas {
         transactions: control && control.transactions,
       };
       emit?.({
-        kind: "answerFence",
+        kind: "handleFence",
         length: answer.length,
         entries: answer.entries,
         isCertain: answer.isCertain,
@@ -339,7 +339,7 @@ export class Replicas {
       if (isSealed) return this.#copier.complete(replica, options);
       if (target.generation) {
         // ⛔ Clients need the room more than compaction does, so never with the store's reserve.
-        await this.#parts.mustHaveRoomForRewrite?.(target.partition);
+        await this.#parts.mustHaveSpaceForRewrite?.(target.partition);
         return this.#copier.copyUpTo(replica, options);
       }
       // Until the segment is sealed, its partition takes no appends, gives readers nothing, and can't be trimmed.
@@ -363,7 +363,7 @@ export class Replicas {
 
   async #copyTo<T>(target: SegmentTarget, copy: (replica: Replica) => Promise<T>): Promise<T> {
     const name = logNameOf(target), info = this.#infoOf(target);
-    if (isReturning(this.#parts, { info, partition: target.partition })) {
+    if (isRehydrating(this.#parts, { info, partition: target.partition })) {
       const copiedBytes = this.#parts.store.get(name)?.payloadBytes ?? 0;
       await mustHaveSpaceToReturn(this.#parts, info!.bytes! - copiedBytes);
     }
@@ -393,7 +393,7 @@ export class Replicas {
     if (info) this.#inspect(partition, info);
     // ⛔ A node that replays a fold may hold the segment again by now. Only `collectGarbage` deletes such a log.
     else if (foldedRangeOf(partition, segment) === undefined) {
-      this.#deleteGone([segmentLogName(partition.name, segment)], partition.name);
+      this.#deleteObsolete([segmentLogName(partition.name, segment)], partition.name);
     }
   }
 
@@ -440,7 +440,7 @@ export class Replicas {
       this.#shrunk.clear();
       this.#removal = null;
       const partition = others.length === 0 ? first : null;
-      return this.#deleteGone(this.#goneLogsOf(partition), partition);
+      return this.#deleteObsolete(this.#obsoleteLogsOf(partition), partition);
     });
   }
 
@@ -452,7 +452,7 @@ export class Replicas {
     this.#removedMs = clock.nowMs();
   }
 
-  #goneLogsOf(partition: string | null): string[] {
+  #obsoleteLogsOf(partition: string | null): string[] {
     const { metadata, store } = this.#parts;
     const prefix = partition === null ? "" : segmentLogName(partition, "");
     return store.list().map(({ name }) => name).filter((name) => {
@@ -462,10 +462,10 @@ export class Replicas {
   }
 
   /** `partition`: for the log; `null`: these are logs of several ones. */
-  async #deleteGone(names: readonly string[], partition: string | null): Promise<void> {
-    const { isWithheld, logger, store } = this.#parts;
+  async #deleteObsolete(names: readonly string[], partition: string | null): Promise<void> {
+    const { isDeleteDeferred, logger, store } = this.#parts;
     for (const name of names) this.#live.delete(name);
-    const held = names.filter((name) => store.get(name) !== undefined && !isWithheld?.(name));
+    const held = names.filter((name) => store.get(name) !== undefined && !isDeleteDeferred?.(name));
     try {
       // Deletions at the same time share syncs.
       for (let i = 0; i < held.length; i += DELETES_MAX) {
@@ -514,29 +514,29 @@ export class Replicas {
     // Nothing else removes these from `#live`: copies that were never registered, and replicas without a log that a
     // late fence has created.
     await clock.turns.forEach(this.#live, ([name, target]) => {
-      const isNeedless = this.#isHeldElsewhere(target) && !this.#unregisteredCopies.has(name);
-      if (isNeedless || this.#parts.metadata().isGone(target)) this.#live.delete(name);
+      const isUnneeded = this.#isHeldByOthers(target) && !this.#unregisteredCopies.has(name);
+      if (isUnneeded || this.#parts.metadata().isGone(target)) this.#live.delete(name);
     });
     await clock.turns.forEach(
       store.list(),
-      ({ name }) => this.#isNeedless(name) ? this.#deleteNeedless(name) : undefined,
+      ({ name }) => this.#isUnneeded(name) ? this.#deleteUnneeded(name) : undefined,
     );
     // Before, the fences are renewed for another reason: see `settleUncertain`.
     if (this.#isReady) await this.#parts.fences.shrink(this.#parts.isEnded);
   }
 
-  #isNeedless(name: string): boolean {
+  #isUnneeded(name: string): boolean {
     const replaced = replicaOfReplacement(name);
     // Nobody works on the replacement any more, or its segment went to other nodes.
     if (replaced !== null) return !this.#live.has(replaced);
     const target = parseSegmentLogName(name);
     if (target === null) return false;
-    if (this.#parts.metadata().isGone(target)) return !this.#parts.isWithheld?.(name);
+    if (this.#parts.metadata().isGone(target)) return !this.#parts.isDeleteDeferred?.(name);
     return !this.#live.has(name) && !this.#unregisteredCopies.has(name) &&
-      this.#isHeldElsewhere(target);
+      this.#isHeldByOthers(target);
   }
 
-  async #deleteNeedless(name: string): Promise<void> {
+  async #deleteUnneeded(name: string): Promise<void> {
     const { logger, metadata, store } = this.#parts;
     if (store.get(name) === undefined) return; // somebody else has deleted it meanwhile
     const target = parseSegmentLogName(name);
@@ -547,7 +547,7 @@ export class Replicas {
   }
 
   /** Whether a sealed segment is assigned to other nodes, or only to the bucket. */
-  #isHeldElsewhere(target: SegmentTarget): boolean {
+  #isHeldByOthers(target: SegmentTarget): boolean {
     const partition = this.#parts.metadata().partitions.get(target.partition);
     if (partition !== undefined && foldedRangeOf(partition, target.segment) !== undefined) {
       // A later generation is from a compaction that began after an unfold.
@@ -591,7 +591,7 @@ export class Replicas {
    * Called regularly: tells the store which replicas are whole and sealed, so that they leave its memory and its
    * checkpoints. This also finds those that a repair, compaction or an earlier process has written.
    */
-  async sealWholeLogs(): Promise<void> {
+  async sealCompleteLogs(): Promise<void> {
     const { clock, nodeId, store } = this.#parts;
     await clock.turns.forEach(store.list(), (log) => {
       const target = log.isSealed ? null : parseSegmentLogName(log.name);

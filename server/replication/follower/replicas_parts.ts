@@ -16,20 +16,20 @@ import type {
   StoredLogs,
 } from "../segment/mod.ts";
 import type { Fences } from "./fences.ts";
-import type { PlacedBatch } from "./replica.ts";
+import type { LocatedBatch } from "./replica.ts";
 
 /** The replicas on other nodes. */
 export interface OtherReplicas {
   /**
    * Reads records from a position on. With `piece` it reads that piece of a stream which begins there
-   * (`piece_streams.ts`).
+   * (`chunk_streams.ts`).
    *
    * @throws {RemoteCorruptionError}
    */
   copy(
     node: number,
     place: SegmentTarget & { position: number; end: number; piece?: number },
-  ): Promise<PlacedBatch>;
+  ): Promise<LocatedBatch>;
   /** @throws {RemoteCorruptionError} */
   digest(node: number, target: SegmentTarget): Promise<Digest>;
 }
@@ -52,13 +52,13 @@ export interface ReplicasParts {
   onFenced: (partition: string, segment: number) => void;
   room: Pick<DiskSpace, "refused">;
   /** Rejects if the disk has too little room for more of a log that compaction writes. */
-  mustHaveRoomForRewrite?: (partition: string) => Promise<void>;
+  mustHaveSpaceForRewrite?: (partition: string) => Promise<void>;
   /** Measures this node's volume. Default, and `null`: it has enough space. */
   measure?: () => Promise<{ sizeBytes: number; freeBytes: number } | null>;
   /** Memory for the pieces in flight. Default: the share `copies` of the default budget. */
   copyBytesMax?: number;
   /** Whether a log that is gone stays a little longer. Whoever says so calls `segmentsRemoved()` later. */
-  isWithheld?: (name: string) => boolean;
+  isDeleteDeferred?: (name: string) => boolean;
   /** Names of logs that may use the store's reserve on a full disk: a recovery waits for the ends of these segments. */
   urgent?: Set<string>;
   clock: Clock;

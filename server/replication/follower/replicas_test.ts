@@ -68,7 +68,7 @@ Deno.test("Replicas refuses a segment that it doesn't know yet, but not forever"
   assert.equal(await holder.append(1, "b"), "failed");
   holder.replicas.start();
   assert.deepEqual(await holder.append(1, "b"), { end: 2, durable: 2 });
-  holder.state.apply({ kind: "deleteTopic", topic: "t", bornSegment: 1 }, []);
+  holder.state.apply({ kind: "deleteTopic", topic: "t", topicEpoch: 1 }, []);
   assert.equal(await holder.append(2, "c"), "refused", "the partition was deleted");
 });
 
@@ -106,7 +106,7 @@ Deno.test("Replicas.append() acknowledges nothing that a change has overtaken", 
   const changes: Record<string, (holder: Holder) => void> = {
     "the seal has begun": ({ state }) => state.apply({ kind: "beginSeal", ...target }, []),
     "the partition was deleted": ({ state }) =>
-      state.apply({ kind: "deleteTopic", topic: "t", bornSegment: 1 }, []),
+      state.apply({ kind: "deleteTopic", topic: "t", topicEpoch: 1 }, []),
     "the node is uncertain": ({ fences }) => void fences.renew([target], () => false),
     "the log is uncertain": ({ store }) => {
       const log = store.get(segmentLogName("t", 1))!;
@@ -225,7 +225,7 @@ Deno.test("Replicas.complete() fails if the partition is deleted during the last
   holder.onCopied = async () => {
     // The copied records are checked, and their append begins.
     for (let turn = 0; turn < 5; turn++) await null;
-    holder.state.apply({ kind: "deleteTopic", topic: "t", bornSegment: 1 }, []);
+    holder.state.apply({ kind: "deleteTopic", topic: "t", topicEpoch: 1 }, []);
   };
   await assert.rejects(holder.replicas.complete(target, { from: 3, end: 1 }), /trimmed or deleted/);
   assert.equal((await holder.replicas.digest(target)).length, 1, "it was appended");
@@ -378,27 +378,27 @@ Deno.test("Replicas.fence() finds the cursor in the last control record", async 
   assert.deepEqual([answer.length, answer.entries, answer.cursor], [2, 1, 41]);
 });
 
-Deno.test("Replicas.committedEntries() is the writer's count, limited to what is here, and never shrinks", async () => {
+Deno.test("Replicas.committedMessageCount() is the writer's count, limited to what is here, and never shrinks", async () => {
   const holder = await Holder.start();
   const stream = (committed: number, position: number, ...entries: string[]) =>
     holder.stream(LEADER, target, { ...placed(position, ...entries), committed });
-  assert.equal(holder.replicas.committedEntries(target), 0);
+  assert.equal(holder.replicas.committedMessageCount(target), 0);
   await stream(0, 0, "a", "b");
-  assert.equal(holder.replicas.committedEntries(target), 0);
+  assert.equal(holder.replicas.committedMessageCount(target), 0);
   // Records that it lacks don't count. A message without records only tells it the count.
   assert.deepEqual(await stream(9, 2), { end: 2, durable: 2 });
-  assert.equal(holder.replicas.committedEntries(target), 2);
+  assert.equal(holder.replicas.committedMessageCount(target), 2);
   await stream(1, 2, "c");
-  assert.equal(holder.replicas.committedEntries(target), 3);
+  assert.equal(holder.replicas.committedMessageCount(target), 3);
   assert.equal(await holder.stream(3, target, { ...placed(3), committed: 99 }), "refused");
-  assert.equal(holder.replicas.committedEntries(target), 3);
+  assert.equal(holder.replicas.committedMessageCount(target), 3);
 });
 
 Deno.test("Replicas.fence() fails for a deleted partition, and creates no replica", async () => {
   const holder = await Holder.start();
   await holder.append(0, "a", "b");
   const asked = holder.replicas.fence(target);
-  holder.state.apply({ kind: "deleteTopic", topic: "t", bornSegment: 1 }, []);
+  holder.state.apply({ kind: "deleteTopic", topic: "t", topicEpoch: 1 }, []);
   await assert.rejects(asked, /trimmed or deleted/);
   await holder.replicas.segmentsRemoved("t");
   await assert.rejects(holder.replicas.fence(target), /trimmed or deleted/);
@@ -420,7 +420,7 @@ Deno.test("Replicas.segmentsRemoved() looks at the logs once for all topics that
     return list();
   };
   const remove = (topic: string) => {
-    state.apply({ kind: "deleteTopic", topic, bornSegment: 1 }, []);
+    state.apply({ kind: "deleteTopic", topic, topicEpoch: 1 }, []);
     return replicas.segmentsRemoved(topic);
   };
   await Promise.all(topics.slice(0, 3).map(remove));

@@ -42,7 +42,7 @@ Deno.test("settleUncertain() asks until the cluster answers, and writes the unce
       refresh: () => refusals-- > 0 ? Promise.reject(new Error("no majority")) : Promise.resolve(),
     },
     isEnded: () => false,
-    onNoRoom: () => complaints++,
+    onOutOfSpace: () => complaints++,
     isStopped: () => false,
     clock,
     logger: silentLogger,

@@ -30,7 +30,7 @@ import {
   encodeMarker,
   isSequencedBatch,
   stampBatch,
-} from "../../messages/mod.ts";
+} from "../../records/mod.ts";
 import {
   type AbortedRange,
   type AbortList,
@@ -52,7 +52,7 @@ import type { SegmentWriter } from "./segment_writer.ts";
 const TABLE_EVERY_BYTES = 16 * 1024 * 1024;
 
 /** After so many aborts one record repeats their ranges, so that readers needn't read each of the others. */
-const ABORTS_TOGETHER = 256;
+const ABORT_BATCH_SIZE = 256;
 
 /** A table in use reports to the budget at least this often, in milliseconds. It also reports each change of its size. */
 const USE_REPORT_MS = 1000;
@@ -73,7 +73,7 @@ export interface BatchAppenderParts {
   baseOffset: number;
   clock: Clock;
   crc32c: Crc32c;
-  budget: Pick<ProducerBudget, "noteSize" | "noteUse" | "remove">;
+  budget: Pick<ProducerBudget, "updateSize" | "markUsed" | "remove">;
   /** Finds what is known of producers at the end of the segment before this one. */
   inherited: () => Promise<ProducerTable>;
   /** A dropped table can't be read from this node's log. Seal the segment: the next one asks the other replicas, too. */
@@ -82,15 +82,15 @@ export interface BatchAppenderParts {
   hasAppendTime?: () => boolean;
   /** Default: {@link TABLE_EVERY_BYTES}. */
   tableEveryBytes?: number | undefined;
-  /** Default: {@link ABORTS_TOGETHER}. */
-  abortsTogether?: number;
+  /** Default: {@link ABORT_BATCH_SIZE}. */
+  abortBatchSize?: number;
 }
 
 /** The offset of a batch's first message in the partition, or why the batch was refused. */
-export type BatchAnswer = number | StampedAnswer | Error;
+export type BatchResult = number | StampedResult | Error;
 
 /** The offset, for a batch that has got the leader's time. */
-export interface StampedAnswer {
+export interface StampedResult {
   readonly offset: number;
   /** Milliseconds since 1970. For a repetition that of the stored batch. */
   readonly appendMs: number;
@@ -99,11 +99,11 @@ export interface StampedAnswer {
 /** Waits for batches without a promise, as a caller of `SegmentWriter.appendWhole` does. The offset that it is told means nothing. */
 export interface BatchesWaiter extends AppendWaiter {
   /** One for each batch. ⛔ They count only when it is resolved. */
-  answers: readonly BatchAnswer[];
+  answers: readonly BatchResult[];
 }
 
 /** Asks the coordinator which transaction a producer's first batch belongs to. */
-export type AskCoordinator = (batch: SequencedBatch) => Promise<TransactionNumber>;
+export type VerifyTransaction = (batch: SequencedBatch) => Promise<TransactionNumber>;
 
 /** One per open segment that this node leads. */
 export class BatchAppender {
@@ -140,7 +140,7 @@ export class BatchAppender {
    *
    * @throws errors like `SegmentWriter.appendWhole`.
    */
-  append(records: RecordBatch): Promise<readonly BatchAnswer[]> {
+  append(records: RecordBatch): Promise<readonly BatchResult[]> {
     const isSequenced = hasSequences(records.bytes);
     try {
       const wait = this.#mustWait(isSequenced);
@@ -176,7 +176,7 @@ export class BatchAppender {
     wait: Promise<void>,
     records: RecordBatch,
     isSequenced: boolean,
-  ): Promise<readonly BatchAnswer[]> {
+  ): Promise<readonly BatchResult[]> {
     for (let next: Promise<void> | null = wait; next !== null;) {
       await next;
       next = this.#mustWait(isSequenced);
@@ -192,8 +192,8 @@ export class BatchAppender {
    */
   async appendInTransaction(
     records: RecordBatch,
-    join: AskCoordinator,
-  ): Promise<readonly BatchAnswer[]> {
+    join: VerifyTransaction,
+  ): Promise<readonly BatchResult[]> {
     const headers = headersIn(records.bytes);
     const { producerEpoch, producerId } = headers[0]!;
     let transaction: TransactionNumber | null = null;
@@ -243,9 +243,9 @@ export class BatchAppender {
     const position = writer.log.endPosition;
     const committed = this.#appendEnd(ended, openFrom);
     if (writer.log.endPosition !== position) {
-      table.noteTransaction(ended, { openFrom: null, nowMs: clock.nowMs() });
+      table.recordTransaction(ended, { openFrom: null, nowMs: clock.nowMs() });
     } else this.#recentAborts = null;
-    this.#noteUse();
+    this.#markUsed();
     await committed;
   }
 
@@ -255,7 +255,7 @@ export class BatchAppender {
     const offset = baseOffset + log.endOffset;
     let transactions = {
       ...control.transactions,
-      undecidedFrom: this.#table!.undecidedFrom(end.producerId),
+      firstUnstableOffset: this.#table!.firstUnstableOffset(end.producerId),
     };
     let aborts: AbortList | null = null;
     if (openFrom !== null && !end.isCommit) {
@@ -280,7 +280,7 @@ export class BatchAppender {
     const alone = { ranges: [range], beforeAt: this.#parts.writer.control.transactions.abortsAt };
     const recent = this.#recentAborts;
     const all = recent === null ? alone : { ...recent, ranges: [...recent.ranges, range] };
-    const isFull = all.ranges.length >= (this.#parts.abortsTogether ?? ABORTS_TOGETHER);
+    const isFull = all.ranges.length >= (this.#parts.abortBatchSize ?? ABORT_BATCH_SIZE);
     this.#recentAborts = isFull ? null : all;
     return isFull ? all : alone;
   }
@@ -307,7 +307,7 @@ export class BatchAppender {
     records: RecordBatch,
     isSequenced: boolean,
     begins?: ProducerTransaction,
-  ): Promise<readonly BatchAnswer[]> {
+  ): Promise<readonly BatchResult[]> {
     return new Promise((resolve, reject) => {
       const caller = { answers: [], resolve: () => resolve(caller.answers), reject };
       this.#appendFor(caller, records, { begins, isSequenced });
@@ -321,7 +321,7 @@ export class BatchAppender {
     { begins, isSequenced }: { begins?: ProducerTransaction | undefined; isSequenced: boolean },
   ): void {
     const { writer } = this.#parts;
-    writer.mustHaveRoomFor(records.bytes.length);
+    writer.mustHaveCapacityFor(records.bytes.length);
     const refused = isSequenced && this.#isTableDue ? this.#writeTable() : null;
     if (refused !== null) return pass(refused, caller);
     const { answers, accepted } = this.#decide(records);
@@ -333,7 +333,7 @@ export class BatchAppender {
     else pass(this.#appendFirst(accepted, begins), caller);
     if (writer.log.endPosition === before) this.#table?.undo();
     else this.#table?.keep();
-    if (isSequenced) this.#noteUse();
+    if (isSequenced) this.#markUsed();
   }
 
   #appendFirst(batches: RecordBatch, begins: ProducerTransaction): Promise<number> {
@@ -343,7 +343,7 @@ export class BatchAppender {
     const openFrom = baseOffset + log.endOffset;
     const transactions = {
       ...control.transactions,
-      undecidedFrom: this.#table!.undecidedFrom() ?? openFrom,
+      firstUnstableOffset: this.#table!.firstUnstableOffset() ?? openFrom,
     };
     const record = encodeStep(control, {
       step: { ...begins, isBegin: true, aborts: null },
@@ -351,7 +351,7 @@ export class BatchAppender {
     });
     const committed = writer.appendStep(record, batches);
     if (log.endPosition === position) return committed;
-    this.#table!.noteTransaction(begins, { openFrom, nowMs: clock.nowMs() });
+    this.#table!.recordTransaction(begins, { openFrom, nowMs: clock.nowMs() });
     return committed;
   }
 
@@ -379,7 +379,7 @@ export class BatchAppender {
     const { clock, writer } = this.#parts;
     for (let wait = this.#mustLoad(); wait !== null; wait = this.#mustLoad()) await wait;
     this.#table!.forget(clock.nowMs());
-    const isUrgent = writer.control.transactions.undecidedFrom !== null;
+    const isUrgent = writer.control.transactions.firstUnstableOffset !== null;
     if ((this.#table!.size > 0 || isUrgent || evenIfEmpty) && writer.control.tableAt === null) {
       const refused = this.#writeTable({ isUrgent });
       if (refused !== null) await refused; // throws
@@ -391,8 +391,8 @@ export class BatchAppender {
   check(): void {
     const table = this.#table;
     if (table === null) return;
-    table.maybeForget(this.#parts.clock.nowMs());
-    this.#parts.budget.noteSize(this, table);
+    table.maybeExpire(this.#parts.clock.nowMs());
+    this.#parts.budget.updateSize(this, table);
   }
 
   /**
@@ -400,8 +400,8 @@ export class BatchAppender {
    * It also stays while a transaction is open: reports and alerts find a hanging transaction only in a loaded table.
    */
   maybeDropTable(): boolean {
-    const { control, isAtRest } = this.#parts.writer;
-    if (!isAtRest || control.transactions.undecidedFrom !== null) return false;
+    const { control, isQuiescent } = this.#parts.writer;
+    if (!isQuiescent || control.transactions.firstUnstableOffset !== null) return false;
     if (this.#table?.unsavedTags && this.#table.size > UNTAGGED_PRODUCERS_MAX) {
       this.#maybeSaveTags();
       return false;
@@ -429,14 +429,14 @@ export class BatchAppender {
     this.#parts.budget.remove(this);
   }
 
-  #noteUse(): void {
+  #markUsed(): void {
     const table = this.#table, nowMs = this.#usedMs = this.#parts.clock.nowMs();
     if (table === null || this.#isClosed) return;
     const isSame = table.memoryBytes === this.#reportedBytes;
     if (isSame && nowMs - this.#reportedMs < USE_REPORT_MS) return;
     this.#reportedBytes = table.memoryBytes;
     this.#reportedMs = nowMs;
-    this.#parts.budget.noteUse(this, table);
+    this.#parts.budget.markUsed(this, table);
   }
 
   get #isTableDue(): boolean {
@@ -450,7 +450,7 @@ export class BatchAppender {
   /** Returns a promise if the table must be read first. It may be outdated again when that resolves. */
   #mustLoad(): Promise<void> | null {
     const { writer } = this.#parts;
-    const takenBack = writer.noteTakenBack();
+    const takenBack = writer.recordRollback();
     // ⛔ The log has removed batches that the table has. It would take the next attempt for a repetition.
     if (takenBack !== this.#takenBack) this.#table = this.#recentAborts = null;
     this.#takenBack = takenBack;
@@ -481,7 +481,7 @@ export class BatchAppender {
       if (this.#isDropped && (isOld || isFar)) this.#writtenAtBytes = -Infinity;
     }
     this.#isDropped = false;
-    this.#noteUse();
+    this.#markUsed();
   }
 
   /** Returns `null`, or a promise that rejects if the log refused the table. */
@@ -497,18 +497,18 @@ export class BatchAppender {
     this.#writtenAtBytes = writer.log.payloadBytes;
     this.#writtenMs = nowMs;
     this.#table!.unsavedTags = 0;
-    this.#noteUse();
+    this.#markUsed();
     return null;
   }
 
   /** Answers each batch, and picks those to append. They are views of `records`, unless some in between are refused. */
-  #decide(records: RecordBatch): { answers: readonly BatchAnswer[]; accepted: RecordBatch } {
+  #decide(records: RecordBatch): { answers: readonly BatchResult[]; accepted: RecordBatch } {
     const { baseOffset, clock, crc32c, hasAppendTime, number: leaderEpoch, writer } = this.#parts;
     const nowMs = clock.nowMs();
     const appendMs = hasAppendTime?.() ? Math.round(clock.wallMs()) : -1;
     const reader = new RecordReader(records.bytes);
     const { bytes } = records;
-    let answers: readonly BatchAnswer[] = NO_ITEMS;
+    let answers: readonly BatchResult[] = NO_ITEMS;
     const pieces: Uint8Array[] = [];
     let count = 0, start = 0;
     while (reader.next()) {
@@ -523,7 +523,7 @@ export class BatchAppender {
       else answers = withItem(answers, this.#repeated(reader, answer));
       if (answer === offset) {
         assignBatch(bytes, { baseOffset: offset, leaderEpoch, at: reader.start });
-        reader.largestTimestampMs = writer.noteTimestamp(reader.largestTimestampMs);
+        reader.largestTimestampMs = writer.recordTimestamp(reader.largestTimestampMs);
         count += reader.positions;
       } else {
         if (reader.recordStart > start) pieces.push(bytes.subarray(start, reader.recordStart));
@@ -534,7 +534,7 @@ export class BatchAppender {
     return { answers, accepted: { bytes: taken, count, entryCount: count } };
   }
 
-  #repeated({ bytes, start }: RecordReader, offset: number): BatchAnswer {
+  #repeated({ bytes, start }: RecordReader, offset: number): BatchResult {
     const appendMs = this.#table!.appendMsOf(decodeBatchHeader(bytes, start));
     return appendMs < 0 ? offset : { offset, appendMs };
   }

@@ -15,8 +15,8 @@ import {
   TransactionEndingError,
 } from "../../common/mod.ts";
 import { ByteWriter } from "../../../world/mod.ts";
-import { decodeBatchHeader, setWriterTag } from "../../messages/mod.ts";
-import { producedBatch, type TestBatch } from "../../../tests/helpers/messages/mod.ts";
+import { decodeBatchHeader, setWriterTag } from "../../records/mod.ts";
+import { producedBatch, type TestBatch } from "../../../tests/helpers/records/mod.ts";
 import {
   type AbortedRange,
   BoundedLog,
@@ -79,7 +79,7 @@ async function setUp(
         return inherited;
       },
       tableEveryBytes,
-      abortsTogether: 3,
+      abortBatchSize: 3,
     });
   const batches = appenderOf(opened.writer);
   const append = (...all: TestBatch[]) => clock.settle(batches.append(packed(...all)));
@@ -220,12 +220,12 @@ const inside = (sequence: number, batch: TestBatch = {}): RecordBatch =>
 
 /** The commit of a transaction of producer 7. */
 const endOf = (transaction: bigint) => (
-  { partition: "t", bornSegment: 1, producerId: 7n, producerEpoch: 0, transaction, isCommit: true }
+  { partition: "t", topicEpoch: 1, producerId: 7n, producerEpoch: 0, transaction, isCommit: true }
 );
 
 const joins = (transaction: bigint) => () => Promise.resolve(transaction);
 const noJoin = () => assert.fail("the coordinator is asked");
-const undecidedAt = (writer: SegmentWriter) => writer.committed.control.transactions.undecidedFrom;
+const undecidedAt = (writer: SegmentWriter) => writer.committed.control.transactions.firstUnstableOffset;
 
 Deno.test("BatchAppender asks the coordinator for a transaction's first batch only", async () => {
   const { append, batches, clock, writer } = await setUp();
@@ -291,7 +291,7 @@ Deno.test("BatchAppender.end() passes while the disks are too full for batches",
   const { append, batches, clock, inherited, setFullEverywhere, writer } = await setUp({
     replicas: [1, 2, 3],
   });
-  inherited.noteTransaction(endOf(5n), { openFrom: 40, nowMs: 0 });
+  inherited.recordTransaction(endOf(5n), { openFrom: 40, nowMs: 0 });
   setFullEverywhere(true);
   await assert.rejects(append({}), DiskFullError);
   const ended = batches.end(endOf(5n));

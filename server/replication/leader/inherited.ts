@@ -6,7 +6,7 @@
 
 import { Backoff, sleep } from "../../../world/mod.ts";
 import { errorCodeOf, REQUEST_TIMEOUT_MS, UnavailableError } from "../../common/mod.ts";
-import { isReleased, type PartitionInfo, type SegmentInfo, segmentOf } from "../../metadata/mod.ts";
+import { isOffloaded, type PartitionInfo, type SegmentInfo, segmentOf } from "../../metadata/mod.ts";
 import {
   BoundedLog,
   mustBeStored,
@@ -72,18 +72,18 @@ async function readFromAnyReplica<T>(
   const end = { length: sealed.length!, baseOffset: sealed.baseOffset };
   const isOwn = (id: number) => Number(id === nodeId);
   // ⛔ A released segment is never taken for lost: the bucket's name may be wrong, or its directory not mounted.
-  let isLost = !isReleased(sealed);
+  let isLost = !isOffloaded(sealed);
   for (const node of [...sealed.replicas].sort((a, b) => isOwn(b) - isOwn(a))) {
     try {
       if (node !== nodeId) return await there(node, target, end);
       const replica = store.get(segmentLogName(partition, sealed.number));
       return await here(new BoundedLog(replica, end.length), end);
     } catch (error) {
-      const isGone = metadata.state.givenUp.has(node) || !metadata.state.nodes.has(node);
+      const isGone = metadata.state.declaredLost.has(node) || !metadata.state.nodes.has(node);
       isLost &&= isGone || errorCodeOf(error) === "corrupt";
     }
   }
-  if (sealed.stored !== null && (isLost || isReleased(sealed))) {
+  if (sealed.stored !== null && (isLost || isOffloaded(sealed))) {
     try {
       return await here(new BoundedLog(mustBeStored(storedLogs, target), end.length), end);
     } catch {

@@ -13,7 +13,7 @@ import { LEASE_CHECK_MS, LEASE_MS } from "../../common/mod.ts";
 import type { SegmentEvents } from "../segment/mod.ts";
 
 /** How much too early a timer may fire, milliseconds. */
-const LEASE_GRAIN_MS = 2;
+const LEASE_RESOLUTION_MS = 2;
 
 /** What leases are made from. */
 export interface LeasesParts {
@@ -50,7 +50,7 @@ export class Leases {
     this.#logChange(wasValid);
     const { clock, quorumContactMs } = this.#parts;
     const leftMs = LEASE_MS - quorumContactMs();
-    const nextMs = this.#isValid ? Math.max(leftMs, 0) + LEASE_GRAIN_MS : LEASE_CHECK_MS;
+    const nextMs = this.#isValid ? Math.max(leftMs, 0) + LEASE_RESOLUTION_MS : LEASE_CHECK_MS;
     this.#timer = clock.after(nextMs, () => this.start());
   }
 

@@ -8,7 +8,7 @@
 import type { Log } from "../../../storage/mod.ts";
 import { assert, type Clock, sleep } from "../../../world/mod.ts";
 import {
-  firstOffsetOf,
+  logStartOffsetOf,
   hasAppendTime,
   openSegmentOf,
   parsePartitionName,
@@ -30,7 +30,7 @@ import {
   type TransactionSummary,
 } from "../segment/mod.ts";
 import type { SegmentClock, SegmentContext } from "./segment_context.ts";
-import type { KeyedEntries } from "../../messages/mod.ts";
+import type { KeyedMessages } from "../../records/mod.ts";
 import { inheritedProducers } from "./batch_appender.ts";
 import { QueueRecords } from "./queue_records.ts";
 import { ReplicaStreams } from "./replica_feed.ts";
@@ -81,7 +81,7 @@ export class OpenSegment {
       nodes: this.#info.replicas.filter((id) => id !== context.nodeId),
       target: { ...this.#target, topic: opened.topic, index: parsePartitionName(partition).index },
       writer: this.writer,
-      onUninformed: () => this.#onBusy(this),
+      onCommitUnpropagated: () => this.#onBusy(this),
     });
   }
 
@@ -126,7 +126,7 @@ export class OpenSegment {
   }
 
   /** Appends the cluster's own entries, all or none. Resolves when they are committed. @throws like `BatchAppender.append`. */
-  appendEntries(entries: KeyedEntries): Promise<unknown> {
+  appendKeyedMessages(entries: KeyedMessages): Promise<unknown> {
     const { coarseClock, values } = this.#context;
     return this.batches.append(values.pack(entries, values.dateMs(coarseClock.nowMs())));
   }
@@ -172,7 +172,7 @@ export class OpenSegment {
       emit: this.#emit,
       firstOffset: () => {
         const known = metadata.state.partitions.get(this.#partition);
-        return known ? firstOffsetOf(known) : 0;
+        return known ? logStartOffsetOf(known) : 0;
       },
     });
   }
@@ -193,7 +193,7 @@ export class OpenSegment {
   }
 
   /** One past the last committed entry that can be read here, as an offset in the partition. */
-  get readableEnd(): number {
+  get readableEndOffset(): number {
     return this.#info.baseOffset + this.writer.readableOffset;
   }
 
@@ -201,18 +201,18 @@ export class OpenSegment {
    * One past the last committed entry, as an offset in the partition. Other replicas may return it to clients before it
    * can be read here.
    */
-  get committedEnd(): number {
+  get highWatermark(): number {
     return this.#info.baseOffset + this.writer.committedOffset;
   }
 
-  /** What is undecided and aborted at {@link committedEnd}. */
+  /** What is undecided and aborted at {@link highWatermark}. */
   get transactions(): TransactionSummary {
     return this.writer.committedTransactions;
   }
 
-  /** Offset of the first message that is undecided, or {@link committedEnd}. */
-  get stableEnd(): number {
-    return this.transactions.undecidedFrom ?? this.committedEnd;
+  /** Offset of the first message that is undecided, or {@link highWatermark}. */
+  get lastStableOffset(): number {
+    return this.transactions.firstUnstableOffset ?? this.highWatermark;
   }
 
   get replicas(): readonly number[] {
@@ -237,19 +237,19 @@ export class OpenSegment {
   /** Called regularly: begins a recovery or a seal that is due and hasn't begun, and forgets silent producers. */
   check(): void {
     this.#batches?.check();
-    if (this.writer.isAbandoned && !this.#hasSealBegun()) {
-      askForRecovery(this.#context, this.#target);
+    if (this.writer.isAbandoned && !this.#hasSealStarted()) {
+      requestRecovery(this.#context, this.#target);
     } // A replica that became uncertain refuses this segment, and takes part again in the next.
     else if (this.writer.isFull || this.#streams.isRefused) this.seal();
-    else this.learnUndecided();
+    else this.loadFirstUnstableOffset();
   }
 
   /**
    * Reads the table of producers if a transaction may be open, and writes it into this segment. A recovery may only have
    * guessed what is undecided, and reports name the producer. After a failure the regular check tries again.
    */
-  learnUndecided(): void {
-    if (this.transactions.undecidedFrom !== null) this.batches.carryOver().catch(() => {});
+  loadFirstUnstableOffset(): void {
+    if (this.transactions.firstUnstableOffset !== null) this.batches.carryOver().catch(() => {});
   }
 
   /** Called regularly: whether the segment's first entry is at least this old. `nowMs`: the date. */
@@ -268,14 +268,14 @@ export class OpenSegment {
     const { endPosition } = this.writer.log;
     const needed = this.#streams.trim(endPosition);
     if (this.writer.control.tableAt !== null) this.batches.maintain();
-    const isIdle = this.writer.isAtRest && needed === endPosition;
-    if (isIdle) this.writer.noteIdle();
+    const isIdle = this.writer.isQuiescent && needed === endPosition;
+    if (isIdle) this.writer.markIdle();
     return isIdle;
   }
 
   /** Whether all replicas that can be reached were told how much is committed. */
-  get isInformed(): boolean {
-    return this.#isEnded || this.#streams.isInformed;
+  get isCommitPropagated(): boolean {
+    return this.#isEnded || this.#streams.isCommitPropagated;
   }
 
   /** Tells the other replicas how much is committed, so that they can return it to clients. */
@@ -320,11 +320,11 @@ export class OpenSegment {
     // Otherwise the move in flight waits for this seal, and isn't part of the segment.
     if (!this.writer.isCutShort) await this.#cursor?.settled();
     // If a recovery has fenced this node, the recovery takes the count. This node may not know of its seal yet.
-    while (!this.#hasSealBegun() && !this.writer.isAbandoned) {
+    while (!this.#hasSealStarted() && !this.writer.isAbandoned) {
       try {
         await rolloverJob.track(this.#proposeSeal(nextLeader), this.#partition);
       } catch (error) {
-        if (this.#hasSealBegun() || this.writer.isAbandoned) break;
+        if (this.#hasSealStarted() || this.writer.isAbandoned) break;
         warnings.add("notSealed", this.#target, { reason: (error as Error).message });
         await sleep(clock, SEAL_RETRY_MS);
       }
@@ -355,7 +355,7 @@ export class OpenSegment {
       hasProducers: control.tableAt !== null,
       hasQueues: control.queuesAt !== null,
       listsFrom: control.listsFrom,
-      undecidedFrom: control.transactions.undecidedFrom,
+      firstUnstableOffset: control.transactions.firstUnstableOffset,
       abortedFrom: control.transactions.abortedFrom,
       sealedMs: wallStamp(clock),
       timestampMsMax: isCutShort ? -1 : this.writer.timestampMsMax,
@@ -367,7 +367,7 @@ export class OpenSegment {
   }
 
   /** Whether the segment is sealed, or a recovery has begun to seal it. */
-  #hasSealBegun(): boolean {
+  #hasSealStarted(): boolean {
     const partition = this.#context.metadata.state.partitions.get(this.#partition);
     if (partition === undefined) return true;
     const open = openSegmentOf(partition);
@@ -389,9 +389,9 @@ export class OpenSegment {
       onBusy: () => this.#onBusy(this),
       onClosed: () => this.seal(),
       onAbandoned: (reason) => {
-        if (this.#isEnded || this.#hasSealBegun()) return;
+        if (this.#isEnded || this.#hasSealStarted()) return;
         warnings.add("abandoned", this.#target, { reason });
-        askForRecovery(this.#context, this.#target);
+        requestRecovery(this.#context, this.#target);
       },
       emit: this.#emit,
     });
@@ -402,7 +402,7 @@ export class OpenSegment {
  * Asks for a recovery of a segment that this node can't write. The Raft leader's node starts it once metadata shows
  * that the seal has begun.
  */
-export async function askForRecovery(
+export async function requestRecovery(
   { events, metadata, warnings }: Pick<SegmentContext, "events" | "metadata" | "warnings">,
   target: SegmentTarget,
 ): Promise<void> {

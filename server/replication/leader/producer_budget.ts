@@ -72,14 +72,14 @@ export class ProducerBudget {
   }
 
   /** Notes that the owner uses its table now. Other tables may be dropped. */
-  noteUse(owner: TableOwner, table: TableSize): void {
+  markUsed(owner: TableOwner, table: TableSize): void {
     const entry = this.#entries.get(owner) ?? { memoryBytes: 0, size: 0, usedMs: 0 };
     this.#moveToEnd(owner, entry);
-    this.noteSize(owner, table);
+    this.updateSize(owner, table);
   }
 
   /** Notes the size of the owner's table. Idle tables may be dropped, this one included. */
-  noteSize(owner: TableOwner, { memoryBytes, size }: TableSize): void {
+  updateSize(owner: TableOwner, { memoryBytes, size }: TableSize): void {
     const entry = this.#entries.get(owner);
     if (entry === undefined) return;
     this.#usedBytes += memoryBytes - entry.memoryBytes;

@@ -11,7 +11,7 @@ Deno.test("ProducerBudget drops the least recently used tables, and only as many
     { maybeDropTable: () => id !== 1 && dropped.push(id) > 0 }
   ));
   const use = (id: number, memoryBytes = 100) =>
-    budget.noteUse(owners[id]!, { memoryBytes, size: memoryBytes / 100 });
+    budget.markUsed(owners[id]!, { memoryBytes, size: memoryBytes / 100 });
   for (const id of [0, 1, 2, 3, 0]) use(id);
   nowMs += TABLE_IDLE_MS_MIN;
   use(4);

@@ -1,6 +1,6 @@
 /**
  * The records with a partition's queues, for the leader of its open segment. The last snapshot and the changes
- * after it are their whole state. Their content is the business of `server/queues/`.
+ * after it are their whole state. Their content is the business of `server/features/queues/`.
  *
  * @module
  */
@@ -21,7 +21,7 @@ import type { SegmentWriter } from "./segment_writer.ts";
 export const LOST_QUEUES = 0;
 
 /** Identifies a record of the queues. The position alone doesn't: a log takes failed appends back. */
-export interface RecordPlace {
+export interface RecordLocation {
   readonly segment: number;
   readonly position: number;
   readonly takenBack: number;
@@ -47,7 +47,7 @@ export class QueueRecords {
   async read(): Promise<Uint8Array> {
     const writer = this.#writer;
     for (;;) {
-      writer.noteTakenBack();
+      writer.recordRollback();
       const { queuesAt } = writer.control;
       const found = queuesAt === null ? await this.#inherited() : await this.#own(queuesAt);
       // ⛔ Meanwhile the record may have been carried over and its segment deleted. Then nothing was found.
@@ -104,23 +104,23 @@ export class QueueRecords {
 
   /** Whether neither this node's disk is full, nor that of most nodes. */
   get hasDiskSpace(): boolean {
-    return !this.#context.room.isFull && !this.#writer.isFullEverywhere;
+    return !this.#context.room.isFull && !this.#writer.isClusterDiskFull;
   }
 
   /** Where {@link append} would put the first part now. @throws {SegmentClosedError} */
   nextPosition(): number {
-    this.#writer.noteTakenBack();
+    this.#writer.recordRollback();
     return this.#writer.log.endPosition;
   }
 
   /** The place of a record that {@link append} would put after this number of parts now. @throws {SegmentClosedError} */
-  nextPlace(parts: number): RecordPlace {
+  nextLocation(parts: number): RecordLocation {
     const position = this.nextPosition() + parts;
     return { segment: this.#target.segment, position, takenBack: this.#writer.takenBack };
   }
 
   /** Whether this is the segment's last record of the queues, so that changes can follow it. */
-  isLast({ position, segment, takenBack }: RecordPlace): boolean {
+  isLast({ position, segment, takenBack }: RecordLocation): boolean {
     const writer = this.#writer;
     return segment === this.#target.segment && takenBack === writer.takenBack &&
       position === writer.control.queuesAt;

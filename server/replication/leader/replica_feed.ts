@@ -17,7 +17,7 @@ import {
 } from "../../../world/mod.ts";
 import type {
   ReplicaExtent,
-  ReplicateAnswer,
+  ReplicateResponse,
   ReplicateListener,
   StreamedBatch,
   StreamTarget,
@@ -61,16 +61,16 @@ export class ReplicaStreams {
 
   start(
     { clock, limits, link, random, turn, windowOf }: SegmentContext,
-    { nodes, onUninformed, target, writer }: {
+    { nodes, onCommitUnpropagated, target, writer }: {
       nodes: readonly number[];
       target: SegmentTarget & PartitionKey;
       writer: SegmentWriter;
-      onUninformed: () => void;
+      onCommitUnpropagated: () => void;
     },
   ): void {
     this.#feeds = nodes.map((node) =>
       new ReplicaFeed({
-        ...{ clock, link, node, onUninformed, target, turn, writer },
+        ...{ clock, link, node, onCommitUnpropagated, target, turn, writer },
         random,
         tail: this.#tail,
         window: windowOf(node),
@@ -108,8 +108,8 @@ export class ReplicaStreams {
   }
 
   /** Whether all replicas that can be reached were told how much is committed. */
-  get isInformed(): boolean {
-    return this.#feeds.every((feed) => feed.isInformed);
+  get isCommitPropagated(): boolean {
+    return this.#feeds.every((feed) => feed.isCommitPropagated);
   }
 
   inform(): void {
@@ -140,7 +140,7 @@ export interface FeedParts {
   /** Replaces {@link MESSAGE_BYTES}, for tests. */
   messageBytes?: number | undefined;
   /** A stream has begun. The replica may not know how much is committed. */
-  onUninformed?: () => void;
+  onCommitUnpropagated?: () => void;
 }
 
 /** Records on their way to a replica; or none, if it only tells how much is committed. */
@@ -172,8 +172,8 @@ class SentMessage implements StreamedBatch, ReplicateListener {
     this.#feed = feed;
   }
 
-  onAnswer(answer: ReplicateAnswer): void {
-    this.#feed.onAnswer(this, answer);
+  onResponse(answer: ReplicateResponse): void {
+    this.#feed.onResponse(this, answer);
   }
 }
 
@@ -259,7 +259,7 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
   offer(position: number, batch: RecordBatch): boolean {
     if (!this.#isStreaming) return true;
     const isNext = position === this.#next && !this.#isNew && this.#messages < MESSAGES_AT_ONCE;
-    if (!isNext || this.#isWindowFull || !this.#window.hasRoomFor(this)) return false;
+    if (!isNext || this.#isWindowFull || !this.#window.hasCapacityFor(this)) return false;
     this.#send(batch);
     return true;
   }
@@ -289,13 +289,13 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
   }
 
   /** Whether the replica was told how much is committed, or can't be told now. */
-  get isInformed(): boolean {
+  get isCommitPropagated(): boolean {
     return !this.#isStreaming || this.#sentCommitted === this.#writer.committedOffset;
   }
 
   /** Tells the replica how much is committed, if no records have told it. */
   inform(): void {
-    if (!this.isInformed) this.#sendMessage(NO_RECORDS);
+    if (!this.isCommitPropagated) this.#sendMessage(NO_RECORDS);
   }
 
   stop(): void {
@@ -367,7 +367,7 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
     this.#messages = this.#bytes = 0;
     this.#sentCommitted = 0;
     this.#isStreaming = true;
-    this.#parts.onUninformed?.();
+    this.#parts.onCommitUnpropagated?.();
   }
 
   /** The replica may lack what was sent: begins a new stream after a pause. */
@@ -380,7 +380,7 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
   /** Sends what the replica lacks, as far as the window has room. */
   #continue(): void {
     while (this.#isStreaming && this.#next < this.#log.endPosition && !this.#isWindowFull) {
-      if (!this.#window.hasRoomFor(this)) return;
+      if (!this.#window.hasCapacityFor(this)) return;
       const run = this.#parts.tail.from(this.#next, this.#maxBytes);
       if (run === null) return void this.#sendFromLog();
       this.#send({ bytes: run.bytes, count: run.count, entryCount: 0 });
@@ -440,7 +440,7 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
   }
 
   /** For its messages. */
-  onAnswer({ end, epoch, lengthBytes }: SentMessage, answer: ReplicateAnswer): void {
+  onResponse({ end, epoch, lengthBytes }: SentMessage, answer: ReplicateResponse): void {
     if (lengthBytes === 0) {
       // The next stream begins, and the replica is told again, when its node can be reached.
       if (answer === "failed" && epoch === this.#epoch) this.#break();
@@ -457,7 +457,7 @@ export class ReplicaFeed implements StreamTarget, TurnTask, WaitingStream {
   }
 
   /** Takes the answer to a message, and returns whether the replica may lack some of its records, which end at `end`. */
-  #isLost(answer: ReplicateAnswer, end: number): boolean {
+  #isLost(answer: ReplicateResponse, end: number): boolean {
     this.#isRefused ||= answer === "refused";
     if (typeof answer === "string") return true;
     this.#writer.acknowledge(this.#node, answer.durable);
@@ -508,7 +508,7 @@ export class TailBuffer {
     if (position !== this.endPosition) this.#restart(position);
     const length = batch.bytes.length;
     if (length > this.#capacityBytes) return this.#restart(position + batch.count);
-    this.#makeRoom(length);
+    this.#freeCapacity(length);
     this.#buffer.set(batch.bytes, this.#end);
     this.#end += length;
     this.#positions.push(position + batch.count);
@@ -563,7 +563,7 @@ export class TailBuffer {
     this.#offsets = [0];
   }
 
-  #makeRoom(length: number): void {
+  #freeCapacity(length: number): void {
     if (this.#end + length <= this.#buffer.length) return;
     if (this.#end - this.#start + length > this.#capacityBytes) this.#dropOldest(length);
     const need = this.#end - this.#start + length;

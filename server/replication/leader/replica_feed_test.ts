@@ -4,7 +4,7 @@ import { batchOf, type Log, type ReadResult } from "../../../storage/mod.ts";
 import { NO_JITTER } from "../../../tests/helpers/no_jitter.ts";
 import { TurnTasks } from "../../../world/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
-import type { ReplicateAnswer, StreamedBatch } from "../follower/mod.ts";
+import type { ReplicateResponse, StreamedBatch } from "../follower/mod.ts";
 import { type FeedParts, ReplicaFeed } from "./replica_feed.ts";
 import { NO_TRANSACTIONS } from "../segment/mod.ts";
 import { TailBuffer } from "./replica_feed.ts";
@@ -16,8 +16,8 @@ const record = batchOf(new Uint8Array(10));
 interface Parts extends Omit<FeedParts, "random" | "link" | "node" | "target" | "writer"> {
   log: Log;
   connected: () => Promise<void> | null;
-  probe: () => Promise<ReplicateAnswer>;
-  send: (streamed: StreamedBatch, onAnswer: (answer: ReplicateAnswer) => void) => void;
+  probe: () => Promise<ReplicateResponse>;
+  send: (streamed: StreamedBatch, onResponse: (answer: ReplicateResponse) => void) => void;
   committed: () => number;
   onDurable: (position: number) => void;
 }
@@ -40,7 +40,7 @@ function feedOf({ committed, connected, log, onDurable, probe, send, ...parts }:
     link: {
       ...{ connected, probe },
       send: (_node, _target, streamed, listener) =>
-        send(streamed, (answer) => listener.onAnswer(answer)),
+        send(streamed, (answer) => listener.onResponse(answer)),
     },
   });
 }
@@ -68,9 +68,9 @@ Deno.test("ReplicaFeed sends records that reach the disk while it reads there", 
     turn: new TurnTasks(clock),
     connected: () => null,
     probe: () => Promise.resolve({ end: 0, durable: 0 }),
-    send: (streamed, onAnswer) => {
+    send: (streamed, onResponse) => {
       sent.push({ ...streamed });
-      queueMicrotask(() => onAnswer({ end: 1, durable: 1 }));
+      queueMicrotask(() => onResponse({ end: 1, durable: 1 }));
     },
     committed: () => 0,
     onDurable: () => {},
@@ -97,10 +97,10 @@ function newFeed(parts: Partial<Parts> = {}) {
       calls.push("probe");
       return Promise.resolve({ end: 0, durable: 0 });
     },
-    send: ({ position, batch }, onAnswer) => {
+    send: ({ position, batch }, onResponse) => {
       calls.push(`${position}, ${batch.count}`);
       const end = position + batch.count;
-      queueMicrotask(() => onAnswer({ end, durable: end }));
+      queueMicrotask(() => onResponse({ end, durable: end }));
     },
     committed: () => 0,
     onDurable: () => {},
@@ -180,7 +180,7 @@ Deno.test("ReplicaFeed waits while its node is disconnected, and continues when 
       probes++;
       return Promise.resolve({ end: 1, durable: 1 });
     },
-    send: (_, onAnswer) => onAnswer("failed"),
+    send: (_, onResponse) => onResponse("failed"),
     committed: () => 0,
     onDurable: (position) => acknowledged.push(position),
   });
@@ -216,10 +216,10 @@ Deno.test("ReplicaFeed tells a lost node how much is committed only when it is b
     connected: () => isLost ? node.promise : null,
     probe: () => Promise.resolve({ end: 1, durable: 1 }),
     committed: () => committed,
-    send: (streamed, onAnswer) => {
+    send: (streamed, onResponse) => {
       told.push(streamed.committed);
       const answer = isLost ? "failed" as const : { end: 1, durable: 1 };
-      queueMicrotask(() => onAnswer(answer));
+      queueMicrotask(() => onResponse(answer));
     },
   });
   append();
@@ -230,13 +230,13 @@ Deno.test("ReplicaFeed tells a lost node how much is committed only when it is b
     feed.inform();
     await clock.runFor(250);
   }
-  assert.deepEqual([told, feed.isInformed], [[0, 1], true]);
+  assert.deepEqual([told, feed.isCommitPropagated], [[0, 1], true]);
   isLost = false;
   node.resolve();
   await clock.runFor(1000);
-  assert.equal(feed.isInformed, false);
+  assert.equal(feed.isCommitPropagated, false);
   feed.inform();
-  assert.deepEqual([told, feed.isInformed], [[0, 1, 1], true]);
+  assert.deepEqual([told, feed.isCommitPropagated], [[0, 1, 1], true]);
   feed.stop();
 });
 
@@ -255,11 +255,11 @@ Deno.test("ReplicaFeed sends one append at a time to a full disk, and all once t
     messageBytes: 50,
     connected: () => null,
     probe: () => Promise.resolve({ end, durable: end }),
-    send: ({ position, batch }, onAnswer) => {
+    send: ({ position, batch }, onResponse) => {
       counts.push(batch.count);
       if (!isFull) end = position + batch.count;
       const answer = isFull ? "failed" as const : { end, durable: end };
-      queueMicrotask(() => onAnswer(answer));
+      queueMicrotask(() => onResponse(answer));
     },
     committed: () => 0,
     onDurable: () => {},
@@ -285,7 +285,7 @@ Deno.test("ReplicaFeed has only so much on its way to a node, however many segme
   const batch = batchOf(new Uint8Array(1_000_000));
   const turn = new TurnTasks(clock);
   const answers: (() => void)[] = [];
-  let sent = 0, underWay = 0, underWayMax = 0;
+  let sent = 0, inFlightCount = 0, underWayMax = 0;
   const feeds = Array.from({ length: 20 }, (_, segment) => {
     // Half of them read from the log.
     const tail = new TailBuffer(0, { capacityBytes: segment % 2 * 10_000_000 });
@@ -297,13 +297,13 @@ Deno.test("ReplicaFeed has only so much on its way to a node, however many segme
       ...{ tail, clock, turn, window },
       connected: () => null,
       probe: () => Promise.resolve({ end: 0, durable: 0 }),
-      send: ({ position, batch: { bytes, count } }, onAnswer) => {
+      send: ({ position, batch: { bytes, count } }, onResponse) => {
         sent += count;
-        underWay += bytes.length;
-        underWayMax = Math.max(underWayMax, underWay);
+        inFlightCount += bytes.length;
+        underWayMax = Math.max(underWayMax, inFlightCount);
         answers.push(() => {
-          underWay -= bytes.length;
-          onAnswer({ end: position + count, durable: position + count });
+          inFlightCount -= bytes.length;
+          onResponse({ end: position + count, durable: position + count });
         });
       },
       committed: () => 0,

@@ -29,12 +29,12 @@ import { type Control, CURSOR_RECORD_BYTES } from "../segment/mod.ts";
  * How many bytes an open segment must have to be sealed because all its entries are hidden. Some clients hide what they
  * have read every few seconds: Kafka Streams does.
  */
-const HIDDEN_BYTES_MIN = 16 * 1024 * 1024;
+const DELETED_BYTES_MIN = 16 * 1024 * 1024;
 /**
  * A smaller segment is sealed when all its entries are hidden at this number of consecutive checks: by default for a minute.
  * Otherwise a quiet partition would keep deleted messages without a time limit.
  */
-export const HIDDEN_CHECKS_MIN = 6;
+export const DELETED_CHECKS_MIN = 6;
 
 /** Minimum size of a segment that `local.retention.bytes` seals, bytes. */
 const LOCAL_SEAL_BYTES_MIN = 1024 * 1024;
@@ -53,7 +53,7 @@ export interface OpenPart {
   openEntries: number;
 }
 
-/** Whether metadata has reached `METADATA_CROWDED_BYTES`. Then age seals a segment only for the sake of a deletion. */
+/** Whether metadata has reached `METADATA_SOFT_LIMIT_BYTES`. Then age seals a segment only for the sake of a deletion. */
 export interface Crowding {
   isCrowded?: boolean;
 }
@@ -81,35 +81,35 @@ export function entryBytesOf(
  * retention promises without them. A partition without retention keeps all. A segment without a date of its seal counts
  * as new until the next one is old enough.
  */
-export function firstKept(partition: PartitionInfo, view: RetentionView): number {
+export function firstRetained(partition: PartitionInfo, view: RetentionView): number {
   const { bytes, ms, entries } = view.retention ?? retentionOf(partition.topic);
   const open = openSegmentOf(partition);
   const oldest = firstVisible(partition);
   if (bytes === null && ms === null && entries === null) return oldest;
   let bytesLeft = view.openBytes;
-  let entriesLeft = view.openEntries;
+  let messagesLeft = view.openEntries;
   let sealedMs = view.wallMs;
   let first = open.number;
   // From the newest to the oldest: what follows a segment decides whether it can go.
   for (let i = partition.segments.length - 2; i >= 0; i--) {
     const segment = partition.segments[i]!;
     if (segment.sealedMs > 0) sealedMs = Math.min(sealedMs, segment.sealedMs);
-    const isKept = bytesLeft >= (bytes ?? 0) && entriesLeft >= (entries ?? 0) &&
+    const isKept = bytesLeft >= (bytes ?? 0) && messagesLeft >= (entries ?? 0) &&
       (ms === null || view.wallMs - sealedMs >= ms);
     if (!isKept) first = segment.number;
     const { bytes: all, length, count } = segment;
     bytesLeft += entryBytesOf({ bytes: all!, length: length!, count: count! });
-    entriesLeft += count!;
+    messagesLeft += count!;
   }
   return Math.max(first, oldest);
 }
 
 /** The number of the first segment that stays on the disks. As in Kafka, each limit of the local retention counts alone. */
-export function firstKeptLocally(partition: PartitionInfo, view: RetentionView): number {
+export function firstRetainedLocally(partition: PartitionInfo, view: RetentionView): number {
   const { bytes, ms } = localRetentionOf(partition.topic) ?? KEEP_ALL;
   const first = Math.max(
-    firstKept(partition, { ...view, retention: { ...KEEP_ALL, bytes } }),
-    firstKept(partition, { ...view, retention: { ...KEEP_ALL, ms } }),
+    firstRetained(partition, { ...view, retention: { ...KEEP_ALL, bytes } }),
+    firstRetained(partition, { ...view, retention: { ...KEEP_ALL, ms } }),
   );
   // A burst can fill a segment far beyond the limit. On a quiet partition nothing would follow to displace it.
   const oversizeBytes = 2 * Math.max(bytes ?? Infinity, LOCAL_SEAL_BYTES_MIN);
@@ -146,7 +146,7 @@ export interface Unpinning {
 /** `null`: no segment that the local retention has expired stays on the disks for its producers or queues. */
 export function unpinningOf(partition: PartitionInfo, view: RetentionView): Unpinning | null {
   if (localRetentionOf(partition.topic) === null) return null;
-  const first = firstKeptLocally(partition, view);
+  const first = firstRetainedLocally(partition, view);
   const [producers, queues] = [partition.producersSegment, partition.queuesSegment].map(
     (number) => {
       const segment = number !== null && number < first ? segmentOf(partition, number) : undefined;
@@ -164,11 +164,11 @@ export function unpinningOf(partition: PartitionInfo, view: RetentionView): Unpi
 }
 
 /** The number of the first segment with an entry that isn't hidden, or of the open one. */
-function firstVisible({ hiddenBefore, segments }: PartitionInfo): number {
+function firstVisible({ deleteRecordsOffset, segments }: PartitionInfo): number {
   const isVisible = ({ baseOffset, count }: SegmentInfo) =>
-    count === null || baseOffset + count > hiddenBefore;
+    count === null || baseOffset + count > deleteRecordsOffset;
   // Without hidden entries it is the first one, even if that is empty.
-  return (segments[0]!.baseOffset < hiddenBefore ? segments.find(isVisible) : segments[0])!.number;
+  return (segments[0]!.baseOffset < deleteRecordsOffset ? segments.find(isVisible) : segments[0])!.number;
 }
 
 /**
@@ -208,7 +208,7 @@ export function isSealedBySize(
   { openBytes, openEntries }: OpenPart,
 ): boolean {
   if (openBytes >= (segmentBytesOf(partition.topic, Infinity))) return true;
-  return openBytes >= HIDDEN_BYTES_MIN && isAllHidden(partition, { openEntries });
+  return openBytes >= DELETED_BYTES_MIN && isBelowLogStart(partition, { openEntries });
 }
 
 /** Whether to seal an open segment so that its old records of queues can be removed. Only sealed ones are rewritten. */
@@ -219,10 +219,10 @@ export function isSealedForState({ bytes, control }: { bytes: number; control: C
 }
 
 /** Whether the open segment has entries, and a client has hidden all of them. */
-export function isAllHidden(
+export function isBelowLogStart(
   partition: PartitionInfo,
   { openEntries }: Pick<OpenPart, "openEntries">,
 ): boolean {
   const end = openSegmentOf(partition).baseOffset + openEntries;
-  return openEntries > 0 && partition.hiddenBefore >= end;
+  return openEntries > 0 && partition.deleteRecordsOffset >= end;
 }

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import type { Retention } from "../../metadata/mod.ts";
-import { firstKept, isSealedBySize, localSealAgeMs, openAgeMsMax } from "./retention.ts";
+import { firstRetained, isSealedBySize, localSealAgeMs, openAgeMsMax } from "./retention.ts";
 import { creation, sealing, stateAfter } from "../../../tests/helpers/metadata/mod.ts";
 
 const SEGMENT_MS = 1000;
@@ -20,35 +20,35 @@ function partitionWith(counts: readonly number[], retention: Partial<Retention>)
 
 const view = { openBytes: 50, openEntries: 5, wallMs: 10 * SEGMENT_MS };
 
-Deno.test("firstKept() keeps everything without retention", () => {
-  assert.equal(firstKept(partitionWith([10, 10, 10], {}), view), 1);
+Deno.test("firstRetained() keeps everything without retention", () => {
+  assert.equal(firstRetained(partitionWith([10, 10, 10], {}), view), 1);
 });
 
-Deno.test("firstKept() drops a segment when the others have enough", () => {
+Deno.test("firstRetained() drops a segment when the others have enough", () => {
   const counts = [10, 10, 10];
-  assert.equal(firstKept(partitionWith(counts, { entries: 5 }), view), 4);
-  assert.equal(firstKept(partitionWith(counts, { entries: 6 }), view), 3);
-  assert.equal(firstKept(partitionWith(counts, { entries: 15 }), view), 3);
-  assert.equal(firstKept(partitionWith(counts, { entries: 16 }), view), 2);
-  assert.equal(firstKept(partitionWith(counts, { entries: 1000 }), view), 1);
-  assert.equal(firstKept(partitionWith(counts, { bytes: 150 }), view), 3);
-  assert.equal(firstKept(partitionWith(counts, { bytes: 151 }), view), 2);
+  assert.equal(firstRetained(partitionWith(counts, { entries: 5 }), view), 4);
+  assert.equal(firstRetained(partitionWith(counts, { entries: 6 }), view), 3);
+  assert.equal(firstRetained(partitionWith(counts, { entries: 15 }), view), 3);
+  assert.equal(firstRetained(partitionWith(counts, { entries: 16 }), view), 2);
+  assert.equal(firstRetained(partitionWith(counts, { entries: 1000 }), view), 1);
+  assert.equal(firstRetained(partitionWith(counts, { bytes: 150 }), view), 3);
+  assert.equal(firstRetained(partitionWith(counts, { bytes: 151 }), view), 2);
 });
 
-Deno.test("firstKept() drops a segment when it was sealed long enough ago", () => {
+Deno.test("firstRetained() drops a segment when it was sealed long enough ago", () => {
   const counts = [10, 10, 10];
-  assert.equal(firstKept(partitionWith(counts, { ms: 7 * SEGMENT_MS }), view), 4);
-  assert.equal(firstKept(partitionWith(counts, { ms: 7 * SEGMENT_MS + 1 }), view), 3);
-  assert.equal(firstKept(partitionWith(counts, { ms: 9 * SEGMENT_MS + 1 }), view), 1);
+  assert.equal(firstRetained(partitionWith(counts, { ms: 7 * SEGMENT_MS }), view), 4);
+  assert.equal(firstRetained(partitionWith(counts, { ms: 7 * SEGMENT_MS + 1 }), view), 3);
+  assert.equal(firstRetained(partitionWith(counts, { ms: 9 * SEGMENT_MS + 1 }), view), 1);
 });
 
-Deno.test("firstKept() keeps several promises at once", () => {
+Deno.test("firstRetained() keeps several promises at once", () => {
   const counts = [10, 10, 10];
-  assert.equal(firstKept(partitionWith(counts, { ms: SEGMENT_MS, entries: 16 }), view), 2);
-  assert.equal(firstKept(partitionWith(counts, { ms: 9 * SEGMENT_MS, entries: 5 }), view), 2);
+  assert.equal(firstRetained(partitionWith(counts, { ms: SEGMENT_MS, entries: 16 }), view), 2);
+  assert.equal(firstRetained(partitionWith(counts, { ms: 9 * SEGMENT_MS, entries: 5 }), view), 2);
 });
 
-Deno.test("firstKept() drops as many segments as all promises allow", () => {
+Deno.test("firstRetained() drops as many segments as all promises allow", () => {
   const promise = (max: number) => fc.option(fc.integer({ min: 1, max }), { nil: null });
   const retention = fc.record({ bytes: promise(400), ms: promise(12_000), entries: promise(40) });
   fc.assert(
@@ -72,25 +72,25 @@ Deno.test("firstKept() drops as many segments as all promises allow", () => {
         for (let first = 2; first <= counts.length + 1 && !isNothingPromised; first++) {
           if (holds(first)) expected = first;
         }
-        assert.equal(firstKept(partition, view), expected);
+        assert.equal(firstRetained(partition, view), expected);
       },
     ),
   );
 });
 
-Deno.test("firstKept() drops segments whose entries are all hidden, without any retention", () => {
+Deno.test("firstRetained() drops segments whose entries are all hidden, without any retention", () => {
   const partition = partitionWith([10, 10, 10], {});
-  const firstWith = (hiddenBefore: number) => {
-    partition.hiddenBefore = hiddenBefore;
-    return firstKept(partition, view);
+  const firstWith = (deleteRecordsOffset: number) => {
+    partition.deleteRecordsOffset = deleteRecordsOffset;
+    return firstRetained(partition, view);
   };
   assert.deepEqual([0, 9, 10, 29, 30, 33].map(firstWith), [1, 1, 2, 3, 4, 4]);
 });
 
 Deno.test("isSealedBySize() ends a long segment if a client has hidden all that it has", () => {
   const partition = partitionWith([10], {});
-  const isSealed = (hiddenBefore: number, openBytes: number) => {
-    partition.hiddenBefore = hiddenBefore;
+  const isSealed = (deleteRecordsOffset: number, openBytes: number) => {
+    partition.deleteRecordsOffset = deleteRecordsOffset;
     return isSealedBySize(partition, { openBytes, openEntries: 5 });
   };
   assert.deepEqual([14, 15].map((offset) => isSealed(offset, 20e6)), [false, true]);

@@ -7,10 +7,10 @@
 import type { Crc32c, LogStore } from "../../../storage/mod.ts";
 import type { Clock, Logger, Random, TurnTasks } from "../../../world/mod.ts";
 import type { BackgroundJob } from "../../common/mod.ts";
-import type { ValueBatches } from "../../messages/mod.ts";
+import type { ValueBatches } from "../../records/mod.ts";
 import type { Metadata, PartitionInfo } from "../../metadata/mod.ts";
 import type {
-  ReplicateAnswer,
+  ReplicateResponse,
   ReplicateListener,
   StreamedBatch,
   StreamTarget,
@@ -26,7 +26,7 @@ import type {
   StoredLogs,
 } from "../segment/mod.ts";
 import type { AppendMeter } from "./append_meter.ts";
-import type { EndQuestions } from "./end_question.ts";
+import type { LeadershipChecks } from "./leadership_check.ts";
 import type { Leases } from "./leases.ts";
 import type { ProducerBudget } from "./producer_budget.ts";
 import type { SegmentWarnings } from "./segment_warnings.ts";
@@ -39,7 +39,7 @@ export interface SourceValues extends Entries {
 }
 
 /** Reads a partition's committed messages by their offset, from whichever node and segment holds them. */
-export interface EntrySource {
+export interface MessageSource {
   /**
    * Reads at least one message from `offset` on, which the caller knows to be committed, and at most `limits.count`.
    * Fewer where `limits.maxBytes` or a segment ends, or where messages can't be read. None if there are only such ones.
@@ -60,7 +60,7 @@ export type SegmentClock = Clock & { earliestWallMs?: () => number };
 export interface ReplicaLink {
   /** `null` if there is a connection to the node; otherwise resolves when there is one. */
   connected: (node: number) => Promise<void> | null;
-  probe: (node: number, target: SegmentTarget) => Promise<ReplicateAnswer>;
+  probe: (node: number, target: SegmentTarget) => Promise<ReplicateResponse>;
   /** Sends records. All that is sent in one turn of the event loop may travel together. */
   send: (
     node: number,
@@ -78,7 +78,7 @@ export interface SegmentContext {
   nodeEpoch: string;
   store: LogStore;
   leases: Leases;
-  endQuestions: Pick<EndQuestions, "ask">;
+  leadershipChecks: Pick<LeadershipChecks, "ask">;
   metadata: Metadata;
   clock: SegmentClock;
   random: Random;
@@ -89,7 +89,7 @@ export interface SegmentContext {
   meter: AppendMeter;
   producerBudget: ProducerBudget;
   /** Learns which appends found no room. */
-  room: Pick<DiskSpace, "isFull" | "mayFit" | "refused" | "refusedElsewhere" | "taken">;
+  room: Pick<DiskSpace, "isFull" | "mayFit" | "refused" | "rejectedByReplicas" | "taken">;
   values: ValueBatches;
   warnings: SegmentWarnings;
   /** Sealing and opening segments. Its subjects are partitions. */
@@ -99,7 +99,7 @@ export interface SegmentContext {
   /** The same: what may be on its way to a node. */
   windowOf: (node: number) => StreamWindow;
   /** Whether too few nodes for a majority of so many replicas have free disk space. */
-  isFullEverywhere: (replicas: number) => boolean;
+  isClusterDiskFull: (replicas: number) => boolean;
   /** `messageBytes`, `producersEveryBytes`: see `NodeBounds`. */
   limits: {
     entries: number;
@@ -116,9 +116,9 @@ export interface SegmentContext {
    * Chooses the leader and the replica set of the partition's next segment. `leader`: it should be this one; `null`: any.
    */
   placeNext: (partition: PartitionInfo, leader?: number | null) => Placement;
-  sourceOf: (partition: string) => EntrySource;
-  /** Entries of the partition before this offset are committed and can be read here. See also `stableEnd`. */
-  onReadable: (partition: string, endOffset: number, stableEnd: number) => void;
+  sourceOf: (partition: string) => MessageSource;
+  /** Entries of the partition before this offset are committed and can be read here. See also `lastStableOffset`. */
+  onReadable: (partition: string, endOffset: number, lastStableOffset: number) => void;
   /** The partition's segment is about to be closed for a planned seal. It may still take a record. */
   onSealing?: (partition: string) => void;
   events?: SegmentEvents | undefined;
@@ -132,5 +132,5 @@ export interface Entries {
   /** Gives the memory back: the bytes are invalid from then on. Call it at most once, or never to keep them. */
   readonly release?: (() => void) | undefined;
   /** So many bytes before `bytes`, in the same memory, may be overwritten: for example with a header. Default: 0. */
-  readonly roomBefore?: number;
+  readonly headroomBefore?: number;
 }

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { SummedLog, type SummedText } from "../segment/mod.ts";
+import { AggregatedLog, type AggregatedText } from "../segment/mod.ts";
 
 /** What the log says when a node can't do something for segments that it leads. */
 export const TEXTS = {
@@ -33,11 +33,11 @@ export const TEXTS = {
     one: "could not ask for a recovery",
     many: "could not ask for recoveries",
   },
-} as const satisfies Record<string, SummedText>;
+} as const satisfies Record<string, AggregatedText>;
 
 /** One per node. */
-export class SegmentWarnings extends SummedLog<keyof typeof TEXTS> {
-  constructor(parts: ConstructorParameters<typeof SummedLog>[0]) {
+export class SegmentWarnings extends AggregatedLog<keyof typeof TEXTS> {
+  constructor(parts: ConstructorParameters<typeof AggregatedLog>[0]) {
     super(parts, TEXTS);
   }
 }

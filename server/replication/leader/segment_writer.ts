@@ -40,20 +40,20 @@ import {
 } from "../segment/mod.ts";
 import type { ReplicaStreams } from "./replica_feed.ts";
 import type { SegmentContext } from "./segment_context.ts";
-import { SILENT_DISK_MS, StallDetector, STALLED_MS } from "./stall_detector.ts";
+import { DISK_STALL_MS, StallDetector, STALLED_MS } from "./stall_detector.ts";
 
 /** How long a node with a full disk keeps a segment that has other replicas, milliseconds. */
 export const DISK_FULL_GRACE_MS = 2000;
 
 const STALL = `no majority confirmed anything for ${STALLED_MS} ms`;
-const SILENT_DISK = `this node's disk wrote nothing for ${SILENT_DISK_MS} ms`;
+const STALLED_DISK = `this node's disk wrote nothing for ${DISK_STALL_MS} ms`;
 
 /** What the writers of a node share. */
 export type WriterContext = Pick<
   SegmentContext,
   | "coarseClock"
-  | "endQuestions"
-  | "isFullEverywhere"
+  | "leadershipChecks"
+  | "isClusterDiskFull"
   | "leases"
   | "meter"
   | "nodeId"
@@ -79,7 +79,7 @@ export interface SegmentWriterParts {
   limits: { entries: number; bytes: number; textEntries?: number | undefined };
   /** To the other replicas. */
   streams: Pick<ReplicaStreams, "append" | "wake">;
-  /** Called for the first append, and for the first one after {@link SegmentWriter.noteIdle}. */
+  /** Called for the first append, and for the first one after {@link SegmentWriter.markIdle}. */
   onBusy: () => void;
   /** Called once, when the writer has closed the segment: it is full, or a disk doesn't answer. */
   onClosed: () => void;
@@ -187,7 +187,7 @@ export class SegmentWriter {
   }
 
   /** Everything accepted is committed, and written to this node's own log. */
-  get isAtRest(): boolean {
+  get isQuiescent(): boolean {
     return this.#tracker.donePosition === this.log.endPosition;
   }
 
@@ -205,14 +205,14 @@ export class SegmentWriter {
   }
 
   /** It was abandoned, and this node's disk hasn't done everything yet that appends waited for before. */
-  get isDiskBehind(): boolean {
+  get isDiskLagging(): boolean {
     return this.#abandoned !== null && (this.#inFlight > 0 || !!this.#storeWaits?.size);
   }
 
-  /** The same, and nothing has moved for {@link SILENT_DISK_MS}. */
-  get isDiskSilent(): boolean {
-    return this.isDiskBehind &&
-      this.#context.coarseClock.nowMs() - this.#waitingSinceMs >= SILENT_DISK_MS;
+  /** The same, and nothing has moved for {@link DISK_STALL_MS}. */
+  get isDiskUnresponsive(): boolean {
+    return this.isDiskLagging &&
+      this.#context.coarseClock.nowMs() - this.#waitingSinceMs >= DISK_STALL_MS;
   }
 
   /** Whether the next append must wait for the store. */
@@ -229,7 +229,7 @@ export class SegmentWriter {
   }
 
   /**
-   * Whether the partition ends here, as far as this node knows. Only {@link confirmEnd} makes sure. It is false once the
+   * Whether the partition ends here, as far as this node knows. Only {@link confirmHighWatermark} makes sure. It is false once the
    * segment is closed: its seal may be committed, and others may append to the next segment, before this node knows.
    */
   get mayBeEnd(): boolean {
@@ -237,12 +237,12 @@ export class SegmentWriter {
   }
 
   /**
-   * Asks a majority (end_question.ts). True: everything that was acknowledged before this call is before `committed`.
+   * Asks a majority (leadership_check.ts). True: everything that was acknowledged before this call is before `committed`.
    * False: nobody can tell now, or `isWanted` has returned false.
    */
-  async confirmEnd(isWanted: () => boolean): Promise<boolean> {
+  async confirmHighWatermark(isWanted: () => boolean): Promise<boolean> {
     if (!this.mayBeEnd) return false;
-    const question = this.#context.endQuestions.ask();
+    const question = this.#context.leadershipChecks.ask();
     const isAnswered = question.isAnswered ||
       await question.answer(() => this.mayBeEnd && isWanted());
     // ⛔ The answer may have brought the seal.
@@ -288,7 +288,7 @@ export class SegmentWriter {
   }
 
   /** Returns the largest timestamp of the segment, this one included. */
-  noteTimestamp(timestampMs: number): number {
+  recordTimestamp(timestampMs: number): number {
     return this.#timestampMsMax = Math.max(this.#timestampMsMax, timestampMs);
   }
 
@@ -298,24 +298,24 @@ export class SegmentWriter {
   }
 
   /** Whether too few nodes have free disk space for this segment, or the next one, to take anything. */
-  get isFullEverywhere(): boolean {
-    return this.#context.isFullEverywhere(this.#parts.replicas.length);
+  get isClusterDiskFull(): boolean {
+    return this.#context.isClusterDiskFull(this.#parts.replicas.length);
   }
 
   /**
    * Refuses a batch for which a majority has no room. It would delay the cursor's moves behind it until a recovery
    * copies it to full disks, with space from their reserve. Also refuses it at the end of the segment numbers.
    */
-  mustHaveRoomFor(lengthBytes: number): void {
+  mustHaveCapacityFor(lengthBytes: number): void {
     mustBeWritable(this.#partition, this.number);
-    if (this.#isAlone || this.#context.room.mayFit(lengthBytes) || !this.isFullEverywhere) return;
+    if (this.#isAlone || this.#context.room.mayFit(lengthBytes) || !this.isClusterDiskFull) return;
     throw new DiskFullError(
       "Too few nodes have room on their disks. Nothing was appended; make room and try again.",
     );
   }
 
   /**
-   * Waits until the store takes appends again, or the segment is abandoned. After {@link SILENT_DISK_MS} another node should
+   * Waits until the store takes appends again, or the segment is abandoned. After {@link DISK_STALL_MS} another node should
    * take over.
    */
   async #waitForStore(): Promise<void> {
@@ -327,9 +327,9 @@ export class SegmentWriter {
       waits.delete(wake);
       wake();
     });
-    if (await withLimit(clock, SILENT_DISK_MS, over)) return;
-    if (this.#isAlone) throw new NotLeaderError(SILENT_DISK);
-    this.abandon(SILENT_DISK);
+    if (await withLimit(clock, DISK_STALL_MS, over)) return;
+    if (this.#isAlone) throw new NotLeaderError(STALLED_DISK);
+    this.abandon(STALLED_DISK);
   }
 
   /** What the last control record says that can be part of the sealed segment. */
@@ -349,7 +349,7 @@ export class SegmentWriter {
   ): Promise<void> {
     return this.appendControl((before, position) => {
       const record = encodeTable(before, { table, position, nowMs });
-      if (!isUrgent) this.mustHaveRoomFor(record.length);
+      if (!isUrgent) this.mustHaveCapacityFor(record.length);
       return [record];
     });
   }
@@ -378,7 +378,7 @@ export class SegmentWriter {
     encode: (before: Control, position: number) => readonly Uint8Array[],
   ): Promise<void> {
     this.mustAccept();
-    this.noteTakenBack();
+    this.recordRollback();
     const payloads = encode(this.control, this.log.endPosition);
     const bytes = payloads.reduce((sum, { length }) => sum + RECORD_HEADER_BYTES + length, 0);
     const batch = new RecordBatchBuilder(bytes);
@@ -392,8 +392,8 @@ export class SegmentWriter {
 
   /** Resolves when everything that is in the log now is committed, and fails as the last append does. */
   async allCommitted(): Promise<void> {
-    this.noteTakenBack();
-    if (this.isAtRest) return;
+    this.recordRollback();
+    if (this.isQuiescent) return;
     if (this.#abandoned) throw new OutcomeUnknownError(this.#abandoned);
     const last = this.#tracker.last!;
     const waiter = Promise.withResolvers<number>();
@@ -408,7 +408,7 @@ export class SegmentWriter {
    *
    * @throws {SegmentClosedError}
    */
-  noteTakenBack(): number {
+  recordRollback(): number {
     const { endPosition } = this.log;
     if (endPosition !== this.#endPosition) {
       if (!this.#isAlone) {
@@ -422,7 +422,7 @@ export class SegmentWriter {
     return this.#takenBack;
   }
 
-  /** What {@link noteTakenBack} would return, if it has nothing to note; otherwise -1. */
+  /** What {@link recordRollback} would return, if it has nothing to note; otherwise -1. */
   get takenBack(): number {
     return this.log.endPosition === this.#endPosition ? this.#takenBack : -1;
   }
@@ -452,7 +452,7 @@ export class SegmentWriter {
   }
 
   /** Nobody calls {@link expire} any more, until `onBusy` is called again. */
-  noteIdle(): void {
+  markIdle(): void {
     this.#isBusy = false;
   }
 
@@ -499,7 +499,7 @@ export class SegmentWriter {
     if (this.#abandoned) return;
     this.#emit?.({ kind: "abandon" });
     this.#isClosed = true;
-    this.#waitingSinceMs = reason === SILENT_DISK
+    this.#waitingSinceMs = reason === STALLED_DISK
       ? -Infinity
       : this.#stalls.sinceMs ?? this.#context.coarseClock.nowMs();
     this.#abandoned =
@@ -533,10 +533,10 @@ export class SegmentWriter {
       hasLease: this.hasLease,
     }, nowMs);
     if (stall === null) return;
-    if (!stall.isOwnDisk) this.#noteStalled();
+    if (!stall.isLocalDisk) this.#markStalled();
     if (stall.action === "cutShort") return this.#cutShort();
-    if (stall.action === "abandon") return this.abandon(stall.isOwnDisk ? SILENT_DISK : STALL);
-    const error = new OutcomeUnknownError(`${SILENT_DISK}: it may or may not be kept`);
+    if (stall.action === "abandon") return this.abandon(stall.isLocalDisk ? STALLED_DISK : STALL);
+    const error = new OutcomeUnknownError(`${STALLED_DISK}: it may or may not be kept`);
     for (let next = this.#tracker.waiting; next !== null; next = next.next) next.refuse(error);
   }
 
@@ -556,10 +556,10 @@ export class SegmentWriter {
    * If the cause was full disks, remember the length. Then the next segment that this node leads needn't try an append
    * of that length.
    */
-  #noteStalled(): void {
+  #markStalled(): void {
     const first = this.#tracker.waiting;
-    if (first && this.isFullEverywhere) {
-      this.#context.room.refusedElsewhere(first.lengthBytes);
+    if (first && this.isClusterDiskFull) {
+      this.#context.room.rejectedByReplicas(first.lengthBytes);
     }
   }
 
@@ -576,15 +576,15 @@ export class SegmentWriter {
     }
     const { committedOffset, committedTransactions: transactions, doneOffset } = tracker;
     if (doneOffset === readable && transactions === committedTransactions) return;
-    const stableEnd = transactions.undecidedFrom ?? this.baseOffset + committedOffset;
-    this.#context.onReadable(this.#partition, this.baseOffset + doneOffset, stableEnd);
+    const lastStableOffset = transactions.firstUnstableOffset ?? this.baseOffset + committedOffset;
+    this.#context.onReadable(this.#partition, this.baseOffset + doneOffset, lastStableOffset);
   }
 
   /** @param control What it says, if it begins with a control record. */
   #append(batch: RecordBatch, caller: AppendWaiter, acceptedMs: number, control?: Control): void {
     try {
       mustFitIntoMessage(batch);
-      this.noteTakenBack();
+      this.recordRollback();
     } catch (error) {
       return caller.reject(error);
     }
@@ -633,14 +633,14 @@ export class SegmentWriter {
   /** For the appends: this node's own disk doesn't have one. */
   onNotWritten(append: AcceptedAppend, error: Error): void {
     if (append.position < 0) {
-      this.#noteRefusedAtOnce(append, error);
+      this.#recordImmediateRejection(append, error);
       return append.refuse(error);
     }
     this.#inFlight--;
     this.#emit?.({ kind: "takeBack", length: this.log.endPosition });
     if (error instanceof DiskFullError) this.#context.room.refused(append.lengthBytes);
     if (this.#isAlone) {
-      this.noteTakenBack();
+      this.recordRollback();
       append.refuse(asOutcome(error));
     } else {
       // ⛔ Other replicas may hold the records that this log has removed. So their positions must not be written again.
@@ -664,7 +664,7 @@ export class SegmentWriter {
    * A node with a full disk gives the segment to another node with room, but only after a while: it may soon have room
    * again. The only replica can't be given away, so its node reports the full disk at once.
    */
-  #noteRefusedAtOnce({ lengthBytes }: AcceptedAppend, error: Error): void {
+  #recordImmediateRejection({ lengthBytes }: AcceptedAppend, error: Error): void {
     if (!(error instanceof DiskFullError)) return;
     const { coarseClock, room } = this.#context;
     const nowMs = coarseClock.nowMs();
@@ -672,7 +672,7 @@ export class SegmentWriter {
     const isOnly = this.#isAlone;
     if (!isOnly && nowMs - this.#fullSinceMs < DISK_FULL_GRACE_MS) return;
     room.refused(lengthBytes);
-    if (!isOnly && !this.isFullEverywhere) this.abandon("this node's disk is full");
+    if (!isOnly && !this.isClusterDiskFull) this.abandon("this node's disk is full");
   }
 
   #closeNow(): void {

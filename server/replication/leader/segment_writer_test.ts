@@ -13,7 +13,7 @@ import {
   SegmentClosedError,
 } from "../../common/mod.ts";
 import { DISK_FULL_GRACE_MS } from "./segment_writer.ts";
-import { SILENT_DISK_MS, STALLED_MS } from "./stall_detector.ts";
+import { DISK_STALL_MS, STALLED_MS } from "./stall_detector.ts";
 import { appendTo, openWriter } from "../../../tests/helpers/replication/mod.ts";
 
 const entry = batchOf(new Uint8Array(10));
@@ -170,10 +170,10 @@ Deno.test("SegmentWriter.expire() abandons a segment if its own disk doesn't ans
   const appended = assert.rejects(appendTo(writer, entry), OutcomeUnknownError);
   for (const replica of [2, 3]) writer.acknowledge(replica, writer.log.endPosition);
   writer.expire(0);
-  assert.equal(writer.isAtRest, false);
-  writer.expire(SILENT_DISK_MS - 1);
+  assert.equal(writer.isQuiescent, false);
+  writer.expire(DISK_STALL_MS - 1);
   assert.equal(abandoned.length, 0);
-  writer.expire(SILENT_DISK_MS);
+  writer.expire(DISK_STALL_MS);
   assert.equal(abandoned.length, 1);
   await clock.settle(appended);
 });
@@ -191,10 +191,10 @@ Deno.test("SegmentWriter ends appends that wait for a silent disk, but keeps a s
     .then(() => isAnswered = true);
   await clock.runFor(10);
   writer.expire(0);
-  writer.expire(SILENT_DISK_MS - 1);
+  writer.expire(DISK_STALL_MS - 1);
   await clock.runFor(10);
   assert.equal(isAnswered, false);
-  writer.expire(SILENT_DISK_MS);
+  writer.expire(DISK_STALL_MS);
   await clock.runFor(10);
   assert.equal(isAnswered, true);
   await appended;
@@ -217,7 +217,7 @@ Deno.test("SegmentWriter abandons the segment and appends nothing if its store s
   assert.equal(writer.log.endPosition, 0);
 });
 
-Deno.test("SegmentWriter.isDiskSilent is also true if others took the segment before this node gave it up", async () => {
+Deno.test("SegmentWriter.isDiskUnresponsive is also true if others took the segment before this node gave it up", async () => {
   const { clock, writer } = await openWriter([1, 2, 3]);
   const append = writer.log.appendFor.bind(writer.log);
   let answer = () => {};
@@ -229,11 +229,11 @@ Deno.test("SegmentWriter.isDiskSilent is also true if others took the segment be
   await clock.runFor(10);
   writer.abandon("it was fenced by a recovery");
   await appended;
-  assert.equal(writer.isDiskSilent, false);
-  await clock.runFor(SILENT_DISK_MS);
-  assert.equal(writer.isDiskSilent, true);
+  assert.equal(writer.isDiskUnresponsive, false);
+  await clock.runFor(DISK_STALL_MS);
+  assert.equal(writer.isDiskUnresponsive, true);
   answer();
-  assert.equal(writer.isDiskSilent, false);
+  assert.equal(writer.isDiskUnresponsive, false);
 });
 
 Deno.test("SegmentWriter waits no longer for its store when others have taken the segment", async () => {
@@ -244,11 +244,11 @@ Deno.test("SegmentWriter waits no longer for its store when others have taken th
   const appended = assert.rejects(appendTo(writer, entry), SegmentClosedError);
   writer.abandon("it was fenced by a recovery");
   await appended; // without any time
-  await clock.runFor(SILENT_DISK_MS);
-  assert.equal(writer.isDiskSilent, true);
+  await clock.runFor(DISK_STALL_MS);
+  assert.equal(writer.isDiskUnresponsive, true);
   giveRoom();
   await clock.runFor(1);
-  assert.equal(writer.isDiskSilent, false);
+  assert.equal(writer.isDiskUnresponsive, false);
 });
 
 Deno.test("SegmentWriter takes nothing if another append that waited has filled the segment", async () => {

@@ -17,7 +17,7 @@ import {
 import {
   estimatedSnapshotBytes,
   isInternal,
-  METADATA_CROWDED_BYTES,
+  METADATA_SOFT_LIMIT_BYTES,
   openSegmentOf,
   type PartitionInfo,
   retentionOf,
@@ -25,13 +25,13 @@ import {
   segmentOf,
 } from "../../metadata/mod.ts";
 import type { Fences, Replicas } from "../follower/mod.ts";
-import { ValueBatches } from "../../messages/mod.ts";
-import { askForRecovery, earliestWallMs, OpenSegment } from "./open_segment.ts";
+import { ValueBatches } from "../../records/mod.ts";
+import { requestRecovery, earliestWallMs, OpenSegment } from "./open_segment.ts";
 import {
   entryBytesOf,
-  firstKept,
-  HIDDEN_CHECKS_MIN,
-  isAllHidden,
+  firstRetained,
+  DELETED_CHECKS_MIN,
+  isBelowLogStart,
   isSealedByAge,
   isSealedBySize,
   isSealedForState,
@@ -46,7 +46,7 @@ import {
   logNameOf,
   type Manifests,
   openSegmentLog,
-  PRODUCER_SILENT_MS_MIN,
+  PRODUCER_IDLE_MS_MIN,
   type SegmentEmitter,
   type SegmentTarget,
   type StoredLogs,
@@ -65,7 +65,7 @@ const MAINTENANCE_MS = 250;
  * Segments whose replicas are told at a time how much is committed. A replica that doesn't know it asks the leader. While
  * thousands of partitions are written, these messages would cost as much as the records.
  */
-const INFORMED_MAX = 64;
+const PROPAGATED_MAX = 64;
 /** Busy segments that are checked at a time. If there are more, each has its turn less often. */
 const MAINTAINED_MAX = 1024;
 /**
@@ -77,9 +77,9 @@ const OPENING_MS = 1 / 16;
  * Segments that a check or a stopping node seals at a time. The others take appends meanwhile. A node that joins may make
  * thousands due, and Raft applies all seals of one commit in one turn.
  */
-const SEALED_TOGETHER = 128;
+const SEAL_BATCH_SIZE = 128;
 /** After this time the next segment is sealed, too, milliseconds. A segment may never get its majority. */
-const SEAL_PATIENCE_MS = 250;
+const SEAL_WAIT_MS_MAX = 250;
 
 /** What the regular check asks about the partitions that this node leads. */
 export interface PlacementAdvice {
@@ -106,15 +106,15 @@ export class Segments {
   /** Segments with appends or replicas that need maintenance. */
   readonly #busy: Set<OpenSegment> = new Set();
   /** Segments whose replicas may not know yet how much is committed. */
-  readonly #toInform: Set<OpenSegment> = new Set();
+  readonly #toPropagate: Set<OpenSegment> = new Set();
   #timer: Timer | null = null;
   #isHandingOver = false;
   /** The number of consecutive checks at which all entries of a segment were hidden. */
-  readonly #hiddenChecks: WeakMap<OpenSegment, number> = new WeakMap();
+  readonly #deletedChecks: WeakMap<OpenSegment, number> = new WeakMap();
   #isStopped = false;
   readonly metrics: Metrics = [
     defineMetrics({
-      walrus_leader_partitions: gauge("Partitions that this node leads.", () => this.ledCount),
+      walrus_leader_partitions: gauge("Partitions that this node leads.", () => this.leaderSegmentCount),
       walrus_leader_lease_valid: gauge(
         "1 if this node holds the lease that it needs to accept writes as a leader.",
         () => this.#context.leases.isValid,
@@ -190,7 +190,7 @@ export class Segments {
   }
 
   /** All of them, by their partitions. */
-  get allLed(): ReadonlyMap<string, OpenSegment> {
+  get allLeaderSegments(): ReadonlyMap<string, OpenSegment> {
     return this.#led;
   }
 
@@ -200,7 +200,7 @@ export class Segments {
   }
 
   /** How many open segments this node leads. */
-  get ledCount(): number {
+  get leaderSegmentCount(): number {
     return this.#led.size;
   }
 
@@ -230,7 +230,7 @@ export class Segments {
   }
 
   /** The number of entries that this node's replica has accepted, committed or not. */
-  heldEntries(target: SegmentTarget): number {
+  heldMessageCount(target: SegmentTarget): number {
     return this.#context.store.get(logNameOf(target))?.endOffset ?? 0;
   }
 
@@ -269,16 +269,16 @@ export class Segments {
     }
     const open = openSegmentOf(partition);
     const led = this.#led.get(name);
-    if (led && (led.number !== open.number || !this.#isMine(open))) {
+    if (led && (led.number !== open.number || !this.#isOwnedLocally(open))) {
       this.#led.delete(name);
       if (led.number === open.number || !led.isSealedHere) this.#noteTaken(name, led);
       led.end("its seal was begun elsewhere");
-      if (led.writer.isDiskBehind && !this.#unanswered?.isDiskBehind) this.#unanswered = led.writer;
+      if (led.writer.isDiskLagging && !this.#unanswered?.isDiskLagging) this.#unanswered = led.writer;
       // The writer may have appended after this node learned of the seal.
       this.replicas.recheck(partition, led.number);
     }
     this.replicas.partitionChanged(partition, segment);
-    if (this.#led.has(name) || this.#opening.has(name) || !this.#isMine(open)) return;
+    if (this.#led.has(name) || this.#opening.has(name) || !this.#isOwnedLocally(open)) return;
     this.#opening.add(name);
     this.#openInTurn(name);
   }
@@ -290,7 +290,7 @@ export class Segments {
       // The newest first: the rollover of a busy partition must not wait for thousands of new ones.
       const name = this.#toOpen.pop()!;
       const partition = this.#context.metadata.state.partitions.get(name);
-      if (partition && !this.#isStopped && this.#isMine(openSegmentOf(partition))) {
+      if (partition && !this.#isStopped && this.#isOwnedLocally(openSegmentOf(partition))) {
         this.#open(partition);
       } else this.#opening.delete(name);
     };
@@ -314,20 +314,20 @@ export class Segments {
     this.#retentionJob.retain((name) => this.#led.has(name));
     this.#context.rolloverJob.retain((name) => {
       const partition = metadata.state.partitions.get(name);
-      return partition !== undefined && this.#isMine(openSegmentOf(partition));
+      return partition !== undefined && this.#isOwnedLocally(openSegmentOf(partition));
     });
     const dateMs = earliestWallMs(clock);
-    const isCrowded = estimatedSnapshotBytes(metadata.state) >= METADATA_CROWDED_BYTES;
+    const isCrowded = estimatedSnapshotBytes(metadata.state) >= METADATA_SOFT_LIMIT_BYTES;
     const seals: Promise<void>[] = [];
     let given = 0;
     await clock.turns.forEach([...this.#led.keys()].reverse(), (name) => {
       const segment = this.#led.get(name);
       if (segment === undefined) return;
       const wasSealed = segment.isSealedHere;
-      if (this.#checkLed(name, segment, { dateMs, advice, isCrowded })) given++;
+      if (this.#checkLeaderSegments(name, segment, { dateMs, advice, isCrowded })) given++;
       if (!wasSealed && segment.isSealedHere) seals.push(segment.seal());
-      if (seals.length < SEALED_TOGETHER) return;
-      return withLimit(clock, SEAL_PATIENCE_MS, Promise.all(seals.splice(0))).then(() => {});
+      if (seals.length < SEAL_BATCH_SIZE) return;
+      return withLimit(clock, SEAL_WAIT_MS_MAX, Promise.all(seals.splice(0))).then(() => {});
     });
     return given;
   }
@@ -337,12 +337,12 @@ export class Segments {
     const partition = this.#context.metadata.state.partitions.get(name);
     if (partition === undefined || this.#isStopped) return;
     const open = openSegmentOf(partition);
-    const isLed = this.#led.get(name)?.number === open.number;
-    if (isLed !== this.#isMine(open)) this.partitionChanged(name, null);
+    const isLedLocally = this.#led.get(name)?.number === open.number;
+    if (isLedLocally !== this.#isOwnedLocally(open)) this.partitionChanged(name, null);
   }
 
   /** Returns whether it gives the partition away only because another node should lead it. */
-  #checkLed(
+  #checkLeaderSegments(
     name: string,
     segment: OpenSegment,
     { dateMs, advice, isCrowded }: { dateMs: number; advice: PlacementAdvice; isCrowded: boolean },
@@ -361,7 +361,7 @@ export class Segments {
     );
     const isDue = segment.isOlderThan(ageMsMax, dateMs) ||
       isSealedForState(segment.writer.committed);
-    const isHidden = this.#hasStayedHidden(partition, segment);
+    const isHidden = this.#hasStayedBelowLogStart(partition, segment);
     // Advice is rationed, so a segment that is being sealed doesn't ask for it.
     const isMisplaced = () =>
       !segment.isSealedHere && advice.isMisplaced(partition, segment.replicas);
@@ -371,7 +371,7 @@ export class Segments {
     const isGiven = nextLeader !== null && !segment.isSealedHere;
     if (isGiven) segment.seal(nextLeader);
     const wallMs = retention.ms === null ? 0 : dateMs;
-    const first = firstKept(partition, { ...openPartOf(segment), wallMs });
+    const first = firstRetained(partition, { ...openPartOf(segment), wallMs });
     if (first <= partition.segments[0]!.number) this.#retentionJob.forget(name);
     else this.#retentionJob.run(() => this.#trim(partition, segment, first), name);
     const unpinning = unpinningOf(partition, { ...openPartOf(segment), wallMs: dateMs });
@@ -379,15 +379,15 @@ export class Segments {
     return isGiven;
   }
 
-  /** Counts one check. See {@link HIDDEN_CHECKS_MIN}. */
-  #hasStayedHidden(partition: PartitionInfo, segment: OpenSegment): boolean {
-    if (!isAllHidden(partition, openPartOf(segment))) {
-      this.#hiddenChecks.delete(segment);
+  /** Counts one check. See {@link DELETED_CHECKS_MIN}. */
+  #hasStayedBelowLogStart(partition: PartitionInfo, segment: OpenSegment): boolean {
+    if (!isBelowLogStart(partition, openPartOf(segment))) {
+      this.#deletedChecks.delete(segment);
       return false;
     }
-    const checks = (this.#hiddenChecks.get(segment) ?? 0) + 1;
-    this.#hiddenChecks.set(segment, checks);
-    return checks >= HIDDEN_CHECKS_MIN;
+    const checks = (this.#deletedChecks.get(segment) ?? 0) + 1;
+    this.#deletedChecks.set(segment, checks);
+    return checks >= DELETED_CHECKS_MIN;
   }
 
   /** Copies the producers and the queues into the open segment, so that the sealed ones with them can be offloaded. */
@@ -437,9 +437,9 @@ export class Segments {
       return true;
     } catch (error) {
       // ⛔ An open transaction is never forgotten.
-      if (!(error instanceof DiskFullError) || partition.undecidedFrom !== null) throw error;
+      if (!(error instanceof DiskFullError) || partition.firstUnstableOffset !== null) throw error;
       const { sealedMs } = segmentOf(partition, partition.producersSegment!)!;
-      return sealedMs > 0 && earliestWallMs(clock) - sealedMs >= PRODUCER_SILENT_MS_MIN;
+      return sealedMs > 0 && earliestWallMs(clock) - sealedMs >= PRODUCER_IDLE_MS_MIN;
     }
   }
 
@@ -481,10 +481,10 @@ export class Segments {
         if (!this.#hasSuccessor(metadata.state.partitions.get(name)!)) return;
         const sealed = segment.seal();
         seals.push(sealed);
-        await withLimit(clock, SEAL_PATIENCE_MS, sealed);
+        await withLimit(clock, SEAL_WAIT_MS_MAX, sealed);
       }
     };
-    await Promise.all(Array.from({ length: SEALED_TOGETHER }, sealInTurn));
+    await Promise.all(Array.from({ length: SEAL_BATCH_SIZE }, sealInTurn));
     await Promise.all(seals);
   }
 
@@ -497,7 +497,7 @@ export class Segments {
   }
 
   /** ⛔ Only the node epoch that metadata names may write, and not after the seal has begun. */
-  #isMine(open: SegmentInfo): boolean {
+  #isOwnedLocally(open: SegmentInfo): boolean {
     const { nodeId, nodeEpoch } = this.#context;
     return open.leader === nodeId && open.leaderNodeEpoch === nodeEpoch && !open.isSealing;
   }
@@ -510,8 +510,8 @@ export class Segments {
       if (this.#fences.has(target) || !this.#mayWrite(target)) return;
       // This node's disk still doesn't answer. Let others take the segment at once, before its clients have to wait
       // for that too.
-      if (info.replicas.length > 1 && this.#isDiskSilent()) {
-        askForRecovery(this.#context, target);
+      if (info.replicas.length > 1 && this.#isDiskUnresponsive()) {
+        requestRecovery(this.#context, target);
         return;
       }
       const log = openSegmentLog(store, target, partition.topic.durability);
@@ -525,7 +525,7 @@ export class Segments {
       this.#led.set(partition.name, segment);
       rolloverJob.succeeded(partition.name);
       this.#emitOpened(target, segment);
-      segment.learnUndecided();
+      segment.loadFirstUnstableOffset();
       if (this.#isHandingOver && this.#hasSuccessor(partition)) segment.seal();
     } catch (error) {
       rolloverJob.failed(error, partition.name);
@@ -540,15 +540,15 @@ export class Segments {
     // partition's object.
     if (this.#fences.has(target)) this.fenced(partition.name, info.number);
     const now = this.#context.metadata.state.partitions.get(partition.name);
-    if (!now || openSegmentOf(now) !== info || !this.#isMine(info)) {
+    if (!now || openSegmentOf(now) !== info || !this.#isOwnedLocally(info)) {
       this.partitionChanged(partition.name, null);
     }
   }
 
   /** Whether this node's disk still doesn't answer a writer whose segment others have taken. */
-  #isDiskSilent(): boolean {
-    if (!this.#unanswered?.isDiskBehind) this.#unanswered = null;
-    return this.#unanswered?.isDiskSilent ?? false;
+  #isDiskUnresponsive(): boolean {
+    if (!this.#unanswered?.isDiskLagging) this.#unanswered = null;
+    return this.#unanswered?.isDiskUnresponsive ?? false;
   }
 
   /**
@@ -560,7 +560,7 @@ export class Segments {
    */
   #mayWrite(target: SegmentTarget): boolean {
     const certainty = this.replicas.certaintyOf(target);
-    if (certainty === "uncertain") askForRecovery(this.#context, target);
+    if (certainty === "uncertain") requestRecovery(this.#context, target);
     return certainty === "certain";
   }
 
@@ -569,7 +569,7 @@ export class Segments {
     const { events, metadata } = this.#context;
     const partition = metadata.state.partitions.get(target.partition);
     const open = partition && openSegmentOf(partition);
-    if (open?.number !== target.segment || !this.#isMine(open) || this.#fences.has(target)) return;
+    if (open?.number !== target.segment || !this.#isOwnedLocally(open) || this.#fences.has(target)) return;
     const length = segment.writer.log.endPosition;
     emitterOf(events, target)?.({ kind: "openWriter", length });
   }
@@ -585,25 +585,25 @@ export class Segments {
         if (checked.length === MAINTAINED_MAX) break;
         checked.push(segment);
         if (segment.hasEnded || segment.maintain(nowMs)) this.#busy.delete(segment);
-        if (!segment.isInformed) this.#toInform.add(segment);
+        if (!segment.isCommitPropagated) this.#toPropagate.add(segment);
       }
-      this.#informSome();
+      this.#propagateCommits();
       // Those that are still busy go to the end, behind the others.
       if (checked.length < this.#busy.size) {
         for (const segment of checked) if (this.#busy.delete(segment)) this.#busy.add(segment);
       }
-      if (this.#busy.size + this.#toInform.size > 0) this.#armMaintenance();
+      if (this.#busy.size + this.#toPropagate.size > 0) this.#armMaintenance();
     });
   }
 
   /** Those that have waited for longest come first. */
-  #informSome(): void {
+  #propagateCommits(): void {
     let informed = 0;
-    for (const segment of this.#toInform) {
-      if (informed === INFORMED_MAX) return;
-      this.#toInform.delete(segment);
+    for (const segment of this.#toPropagate) {
+      if (informed === PROPAGATED_MAX) return;
+      this.#toPropagate.delete(segment);
       // Newer records may have told them meanwhile.
-      if (segment.hasEnded || segment.isInformed) continue;
+      if (segment.hasEnded || segment.isCommitPropagated) continue;
       segment.inform();
       informed++;
     }

@@ -19,15 +19,15 @@ import {
 } from "../../metadata/mod.ts";
 import { AppendMeter } from "./append_meter.ts";
 import { Fences, Replicas } from "../follower/mod.ts";
-import { ANSWERED } from "./end_question.ts";
+import { ANSWERED } from "./leadership_check.ts";
 import type { Leases } from "./leases.ts";
 import type { ReplicaLink, SegmentContext } from "./segment_context.ts";
 import { Segments } from "./segments.ts";
-import { producedBatch, storedValues } from "../../../tests/helpers/messages/mod.ts";
+import { producedBatch, storedValues } from "../../../tests/helpers/records/mod.ts";
 import { ProducerBudget } from "./producer_budget.ts";
 import { creation, registration } from "../../../tests/helpers/metadata/mod.ts";
 
-const DELETE: Command = { kind: "deleteTopic", topic: "t", bornSegment: 1 };
+const DELETE: Command = { kind: "deleteTopic", topic: "t", topicEpoch: 1 };
 const NEVER = () => Promise.reject(new Error("no node answers"));
 
 const NO_LINK: ReplicaLink = {
@@ -67,7 +67,7 @@ class Lone {
       mayFit: () => true,
       taken: () => {},
       refused: async () => {},
-      refusedElsewhere: () => {},
+      rejectedByReplicas: () => {},
     };
     const replicas = new Replicas({
       random: NO_JITTER,
@@ -106,7 +106,7 @@ class Lone {
       nodeEpoch: "epoch",
       store,
       leases: { isValid: true } as Leases,
-      endQuestions: { ask: () => ANSWERED },
+      leadershipChecks: { ask: () => ANSWERED },
       metadata,
       clock,
       crc32c: crc32cByTables,
@@ -120,7 +120,7 @@ class Lone {
         const leader = wanted ?? lone.nextLeader;
         return { leader, replicas: [leader] };
       },
-      isFullEverywhere: () => false,
+      isClusterDiskFull: () => false,
       sourceOf: () => ({ read: NEVER }),
       onReadable: () => {},
     }, { replicas, fences, jobs: lone.jobs });
@@ -194,7 +194,7 @@ Deno.test("Segments.check() ends a segment that is longer than its topic wants b
     lone.apply({
       kind: "changeSettings",
       topic: "t",
-      bornSegment: 1,
+      topicEpoch: 1,
       before,
       settings,
     });
@@ -236,7 +236,7 @@ Deno.test("Segments tells each replica once how much is committed, also after th
       const partition = partitionName(topic, index);
       told.set(partition, [...told.get(partition) ?? [], committed]);
       const end = position + batch.count;
-      queueMicrotask(() => listener.onAnswer({ end, durable: end }));
+      queueMicrotask(() => listener.onResponse({ end, durable: end }));
     },
   });
   const { clock, segments } = lone;
@@ -259,7 +259,7 @@ async function startLeaving(): Promise<Lone> {
   for (let i = 0; i < MANY; i++) lone.apply(creation([1], { topic: `many-${i}` }));
   lone.segments.metadataChanged();
   await lone.clock.runFor(100);
-  assert.equal(lone.segments.ledCount, MANY + 1);
+  assert.equal(lone.segments.leaderSegmentCount, MANY + 1);
   lone.nextLeader = 2;
   return lone;
 }
@@ -291,7 +291,7 @@ Deno.test("Segments logs that others take over what this node led, and nothing i
   lone.log.length = 0;
   await clock.settle(segments.handOver());
   await clock.runFor(1000);
-  assert.deepEqual([segments.ledCount, lone.log], [0, []]);
+  assert.deepEqual([segments.leaderSegmentCount, lone.log], [0, []]);
 });
 
 Deno.test("Segments.handOver() seals some at a time, and those that get stuck don't keep the others", async () => {
@@ -306,7 +306,7 @@ Deno.test("Segments.handOver() seals some at a time, and those that get stuck do
     "it takes appends until its turn",
   );
   await clock.runFor(1000);
-  assert.equal(segments.ledCount, MANY / 10);
+  assert.equal(segments.leaderSegmentCount, MANY / 10);
   assert.equal(isDone, false);
 });
 
@@ -364,11 +364,11 @@ Deno.test("Segments.check() seals some at a time, and those that get stuck don't
   const { clock, segments } = lone;
   lone.isStuck = () => true;
   const checked = segments.check({ isMisplaced: () => true, nextLeaderOf: () => null });
-  const sealing = () => [...segments.allLed.values()].filter((each) => each.isSealedHere).length;
+  const sealing = () => [...segments.allLeaderSegments.values()].filter((each) => each.isSealedHere).length;
   await clock.runFor(100);
   assert.equal(sealing(), 128);
   await clock.settle(checked);
-  assert.equal(sealing(), segments.ledCount);
+  assert.equal(sealing(), segments.leaderSegmentCount);
 });
 
 Deno.test("Segments.check() looks at some segments in each turn, while partitions come and go", async () => {
@@ -389,7 +389,7 @@ Deno.test("Segments.check() looks at some segments in each turn, while partition
   for (let before = 0; looks.length < MANY; before = looks.length) {
     await clock.step();
     if (before === 0 && looks.length > 0) {
-      lone.apply({ kind: "deleteTopic", topic: "many-1", bornSegment: 1 });
+      lone.apply({ kind: "deleteTopic", topic: "many-1", topicEpoch: 1 });
       segments.partitionChanged("many-1", null);
     }
     most = Math.max(most, looks.length - before);
@@ -415,7 +415,7 @@ Deno.test("Segments reports a trim that keeps failing, and a seal that hangs", a
   };
   const { settings: before } = lone.machine.state.topics.get("t")!;
   const settings = { ...before, "retention.bytes": "1" };
-  lone.apply({ kind: "changeSettings", topic: "t", bornSegment: 1, before, settings });
+  lone.apply({ kind: "changeSettings", topic: "t", topicEpoch: 1, before, settings });
   for (let i = 0; i < 2; i++) {
     await clock.settle(appendTo(segments.led("t")!.writer, entry));
     await clock.settle(segments.led("t")!.seal());

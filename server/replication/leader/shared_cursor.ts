@@ -10,7 +10,7 @@
 
 import { RecordReader, TooLargeError } from "../../../storage/mod.ts";
 import type { SegmentEmitter } from "../segment/mod.ts";
-import type { Entries, EntrySource } from "./segment_context.ts";
+import type { Entries, MessageSource } from "./segment_context.ts";
 import type { SegmentWriter } from "./segment_writer.ts";
 import {
   CONSUME_ENTRIES_MAX,
@@ -43,7 +43,7 @@ const NOTHING: ConsumedEntries = { bytes: new Uint8Array(0), count: 0, isExhaust
 /** One per open segment that this node leads. */
 export class SharedCursor {
   readonly #writer: SegmentWriter;
-  readonly #source: EntrySource;
+  readonly #source: MessageSource;
   readonly #baseOffset: number;
   readonly #emit: SegmentEmitter;
   readonly #firstOffset: () => number;
@@ -60,7 +60,7 @@ export class SharedCursor {
 
   constructor(parts: {
     writer: SegmentWriter;
-    source: EntrySource;
+    source: MessageSource;
     /** Offset of the segment's first entry in the partition. */
     baseOffset: number;
     /** Where the cursor stood when the segment was opened here. */
@@ -79,7 +79,7 @@ export class SharedCursor {
 
   /** Whether it has handed out all that it can. */
   get isAtEnd(): boolean {
-    return this.#next >= this.#stableEnd;
+    return this.#next >= this.#lastStableOffset;
   }
 
   /** Where the last move ends that is known to be committed. */
@@ -142,16 +142,16 @@ export class SharedCursor {
       this.#writer.mustAccept();
       // Entries that were trimmed before anyone consumed them are skipped. The next move makes that durable.
       const from = this.#next = Math.max(this.#next, this.#firstOffset());
-      const stableEnd = this.#stableEnd;
+      const lastStableOffset = this.#lastStableOffset;
       const wanted = consumers.reduce((sum, { count }) => sum + count, 0);
-      const count = Math.min(wanted, stableEnd - from, CONSUME_ENTRIES_MAX);
+      const count = Math.min(wanted, lastStableOffset - from, CONSUME_ENTRIES_MAX);
       // ⛔ Beside the next consumers, not before them: the answer may take seconds, and a message may come meanwhile.
-      if (count <= 0) return void this.#answerEmpty(consumers);
+      if (count <= 0) return void this.#respondEmpty(consumers);
       reading = from;
       const entries = await this.#source.read(from, { count, maxBytes: READ_BYTES_MAX });
       reading = Infinity;
       if (entries.bytes.length > READ_BYTES_MAX) { // a single message
-        const others = refuseLong(entries, consumers);
+        const others = rejectOversized(entries, consumers);
         if (others.length < consumers.length) {
           this.#waiting = others.concat(this.#waiting);
           return;
@@ -162,7 +162,7 @@ export class SharedCursor {
       // The previous move failed. Its entries are to be handed out again, so what was read after them is useless.
       if (this.#next !== from) throw this.#failure;
       this.#next = entries.firstOffset + entries.count;
-      const served = share(entries, consumers, { isAll: this.#next >= stableEnd });
+      const served = share(entries, consumers, { isAll: this.#next >= lastStableOffset });
       this.#waiting = consumers.slice(served.length).concat(this.#waiting);
       this.#moving = this.#move(served);
     } catch (error) {
@@ -176,16 +176,16 @@ export class SharedCursor {
   }
 
   /** No message from here on is handed out: it isn't committed, or may be part of an open transaction. */
-  get #stableEnd(): number {
+  get #lastStableOffset(): number {
     const { control, offset } = this.#writer.committed;
-    return control.transactions.undecidedFrom ?? this.#baseOffset + offset;
+    return control.transactions.firstUnstableOffset ?? this.#baseOffset + offset;
   }
 
   /** Tells consumers that there is nothing, once that is certain. Serves them again if entries come before. */
-  async #answerEmpty(consumers: WaitingConsumer[]): Promise<void> {
-    const end = this.#stableEnd;
-    const isEmpty = () => this.#stableEnd === end;
-    if (await this.#writer.confirmEnd(isEmpty)) {
+  async #respondEmpty(consumers: WaitingConsumer[]): Promise<void> {
+    const end = this.#lastStableOffset;
+    const isEmpty = () => this.#lastStableOffset === end;
+    if (await this.#writer.confirmHighWatermark(isEmpty)) {
       for (const { resolve } of consumers) resolve(NOTHING);
     } else if (isEmpty()) {
       const error = new NotLeaderError("another node may have opened the next segment");
@@ -219,7 +219,7 @@ export class SharedCursor {
  * Refuses the consumers that a long message can't be sent to, and returns the others. ⛔ Before the cursor moves: afterwards
  * the message would be lost.
  */
-function refuseLong(
+function rejectOversized(
   { bytes: { length } }: Entries,
   consumers: readonly WaitingConsumer[],
 ): WaitingConsumer[] {

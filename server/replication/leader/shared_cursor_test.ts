@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { fake } from "../../../tests/helpers/fake.ts";
 import { batchOf, RecordBatchBuilder, RecordReader, TooLargeError } from "../../../storage/mod.ts";
 import { OutcomeUnknownError, READ_BYTES_MAX, SegmentClosedError } from "../../common/mod.ts";
-import type { EntrySource, SourceValues } from "./segment_context.ts";
+import type { MessageSource, SourceValues } from "./segment_context.ts";
 import type { SegmentWriter } from "./segment_writer.ts";
 import { type ConsumedEntries, SharedCursor } from "./shared_cursor.ts";
 import { NO_CONTROL } from "../segment/mod.ts";
@@ -23,7 +23,7 @@ class FakeWriter {
 }
 
 /** Entry n of the partition is the text `n`. */
-class FakeSource implements EntrySource {
+class FakeSource implements MessageSource {
   reads = 0;
   failure: Error | null = null;
 

@@ -18,7 +18,7 @@ export const STALLED_MS = 3000;
  * How long this node's own disk may not respond before the writer gives up, in milliseconds. It is longer than
  * {@link STALLED_MS}, since a slow disk with much to write isn't dead.
  */
-export const SILENT_DISK_MS = 10_000;
+export const DISK_STALL_MS = 10_000;
 
 assert(STALLED_MS < REQUEST_TIMEOUT_MS, "a stall is noticed while its first request waits");
 
@@ -38,7 +38,7 @@ export interface WriterProgress {
 /** A stall that has lasted too long. */
 export interface Stall {
   /** Whether this node's disk is the cause. Otherwise no majority confirms the records. */
-  readonly isOwnDisk: boolean;
+  readonly isLocalDisk: boolean;
   /**
    * `cutShort`: seal the segment at what is committed. `abandon`: leave the seal to a recovery. `failAppends`: no other node
    * can take over, so only the waiting appends fail. The writer continues when its disk does.
@@ -62,13 +62,13 @@ export class StallDetector {
       this.#position = donePosition;
     }
     const stalledMs = nowMs - this.sinceMs;
-    const isOwnDisk = isAlone || donePosition < committedPosition;
+    const isLocalDisk = isAlone || donePosition < committedPosition;
     if (stalledMs >= STALLED_MS && !isAlone && !isCutShort && hasLease) {
-      return { isOwnDisk, action: "cutShort" };
+      return { isLocalDisk, action: "cutShort" };
     }
-    const limitMs = isOwnDisk ? SILENT_DISK_MS : isCutShort ? 2 * STALLED_MS : STALLED_MS;
+    const limitMs = isLocalDisk ? DISK_STALL_MS : isCutShort ? 2 * STALLED_MS : STALLED_MS;
     if (stalledMs < limitMs) return null;
     if (isAlone) this.sinceMs = null;
-    return { isOwnDisk, action: isAlone ? "failAppends" : "abandon" };
+    return { isLocalDisk, action: isAlone ? "failAppends" : "abandon" };
   }
 }

@@ -31,7 +31,7 @@ export class StreamWindow {
   #isAwaited = false;
 
   /** Whether the stream may send another message. If not, it is resumed when it may. */
-  hasRoomFor(stream: WaitingStream): boolean {
+  hasCapacityFor(stream: WaitingStream): boolean {
     if (this.#bytes < STREAMED_BYTES_MAX) return true;
     this.#waiting.add(stream);
     return false;

@@ -15,7 +15,7 @@ import {
 import type { BackgroundJob, BackgroundJobs } from "../../common/mod.ts";
 import { type NodeInfo, openSegmentOf, type SegmentInfo } from "../../metadata/mod.ts";
 import { wallStamp } from "../leader/mod.ts";
-import { SummedLog, type SummedText } from "../segment/mod.ts";
+import { AggregatedLog, type AggregatedText } from "../segment/mod.ts";
 import { recoverSegment, type RecoveryParts } from "./recovery.ts";
 
 /** How soon after a change the leaders are checked, and how often while recoveries run or wait, milliseconds. */
@@ -31,7 +31,7 @@ const RECOVERIES_MAX = 1024;
  * Recoveries that the scheduler admits together. If all began together, they would also wait for their disks together,
  * and the processors would have nothing to do meanwhile.
  */
-const BEGUN_TOGETHER_MAX = 64;
+const RECOVERY_BATCH_SIZE_MAX = 64;
 /** Estimate for beginning one recovery, in milliseconds. */
 const BEGIN_MS = 1 / 32;
 /**
@@ -60,7 +60,7 @@ const TEXTS = {
     one: "a segment can't be recovered yet",
     many: "segments can't be recovered yet",
   },
-} as const satisfies Record<string, SummedText>;
+} as const satisfies Record<string, AggregatedText>;
 
 /** What failover needs besides what a recovery needs. */
 export interface FailoverParts extends Omit<RecoveryParts, "timers" | "stampMs" | "onMayHaveLost"> {
@@ -71,7 +71,7 @@ export interface FailoverParts extends Omit<RecoveryParts, "timers" | "stampMs" 
   /**
    * 0 or less if a node counts as gone. Otherwise when to ask again, in milliseconds. Infinity for this node.
    */
-  silenceMsLeft: (node: number) => number;
+  failoverMsLeft: (node: number) => number;
 }
 
 /** A recovery that failed. It may have to wait for a node for a long time. */
@@ -89,7 +89,7 @@ interface Due {
 /** One per node. It acts only on the Raft leader's node. */
 export class Failover {
   readonly #parts: FailoverParts & RecoveryParts;
-  readonly #log: SummedLog<keyof typeof TEXTS>;
+  readonly #log: AggregatedLog<keyof typeof TEXTS>;
   /** Its subjects are partitions. */
   readonly #job: BackgroundJob;
   readonly #running: Set<string> = new Set();
@@ -118,7 +118,7 @@ export class Failover {
       stampMs: () => stamp.value,
       onMayHaveLost: (target, sealed) => this.#log.add("mayHaveLost", target, sealed),
     };
-    this.#log = new SummedLog(parts, TEXTS);
+    this.#log = new AggregatedLog(parts, TEXTS);
     this.#job = parts.jobs.register({
       name: "failover",
       impact: "a partition has no leader",
@@ -177,7 +177,7 @@ export class Failover {
     // neither replaced nor waited for, and its segments would stay without a leader.
     const waitsMs: Map<number, number> = new Map();
     const waitMsOf = (node: number) => {
-      const waitMs = waitsMs.get(node) ?? this.#parts.silenceMsLeft(node);
+      const waitMs = waitsMs.get(node) ?? this.#parts.failoverMsLeft(node);
       waitsMs.set(node, waitMs);
       return waitMs;
     };
@@ -235,7 +235,7 @@ export class Failover {
     // cluster that stops would be busy with thousands of recoveries, each for as long as a request may wait.
     if (!this.#parts.isRaftLeader()) this.#due = [];
     while (this.#startable > 0 && !this.#awaitsTurn) {
-      const count = Math.min(this.#startable, BEGUN_TOGETHER_MAX);
+      const count = Math.min(this.#startable, RECOVERY_BATCH_SIZE_MAX);
       const turn = this.#parts.clock.turns.admit("takeover", count * BEGIN_MS);
       this.#awaitsTurn = turn !== undefined;
       if (turn === undefined) this.#start(count);
@@ -263,9 +263,9 @@ export class Failover {
    * whether there was one.
    */
   #maybeForgetFailures(isAlive: (node: number) => boolean): boolean {
-    const { givenUp, nodes } = this.#parts.metadata.state;
+    const { declaredLost, nodes } = this.#parts.metadata.state;
     const now = [...nodes.values()]
-      .map(({ id, nodeEpoch }) => `${id} ${nodeEpoch} ${isAlive(id)} ${givenUp.has(id)}`).join();
+      .map(({ id, nodeEpoch }) => `${id} ${nodeEpoch} ${isAlive(id)} ${declaredLost.has(id)}`).join();
     if (now === this.#nodes) return false;
     this.#nodes = now;
     this.#failures.clear();

@@ -4,7 +4,7 @@ import { NO_JITTER } from "../../../tests/helpers/no_jitter.ts";
 import { type Logger, silentLogger } from "../../../world/mod.ts";
 import { silentJobs } from "../../../tests/helpers/silent_jobs.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
-import { RefusedError } from "../../common/mod.ts";
+import { RejectedError } from "../../common/mod.ts";
 import { type Command, type Metadata, MetadataState, openSegmentOf } from "../../metadata/mod.ts";
 import { Failover } from "./failover.ts";
 import { creation, registration } from "../../../tests/helpers/metadata/mod.ts";
@@ -27,7 +27,7 @@ function setUp({
   const proposals: Command[] = [];
   const apply = (command: Command) => {
     const outcome = state.apply(command, []);
-    return outcome.ok ? Promise.resolve() : Promise.reject(new RefusedError(outcome.reason));
+    return outcome.ok ? Promise.resolve() : Promise.reject(new RejectedError(outcome.reason));
   };
   for (const id of [1, 2, 3, 4, 5]) apply(registration(id));
   const create = (partition: string, replicas: number[]) =>
@@ -66,7 +66,7 @@ function setUp({
     clock,
     logger,
     isRaftLeader,
-    silenceMsLeft: (node) => dead.has(node) ? patienceOf(node) : 1000,
+    failoverMsLeft: (node) => dead.has(node) ? patienceOf(node) : 1000,
   });
   const leaderOf = (partition: string) => openSegmentOf(state.partitions.get(partition)!).leader;
   return { clock, dead, failover, leaderOf, proposals, state };
@@ -138,7 +138,7 @@ Deno.test("Failover stops checking when the partitions that it could not recover
   });
   failover.start();
   await clock.runFor(5000);
-  state.apply({ kind: "deleteTopic", topic: "stuck 0", bornSegment: 1 }, []);
+  state.apply({ kind: "deleteTopic", topic: "stuck 0", topicEpoch: 1 }, []);
   await clock.runFor(1000);
   looks = 0;
   await clock.runFor(10_000);

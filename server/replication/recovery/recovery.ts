@@ -7,7 +7,7 @@
  */
 
 import type { Logger, SharedTimers, Timer } from "../../../world/mod.ts";
-import { errorCodeOf, RefusedError, UnavailableError } from "../../common/mod.ts";
+import { errorCodeOf, RejectedError, UnavailableError } from "../../common/mod.ts";
 import {
   type Metadata,
   openSegmentOf,
@@ -18,7 +18,7 @@ import {
 import { majorityOf } from "../../../raft/mod.ts";
 import type { Placement } from "../leader/mod.ts";
 import { emitterOf, type SegmentEvents, type SegmentTarget } from "../segment/mod.ts";
-import type { FenceAnswer } from "../follower/mod.ts";
+import type { FenceResponse } from "../follower/mod.ts";
 
 /** How long a replica may take to fence, milliseconds. */
 export const FENCE_TIMEOUT_MS = 2000;
@@ -27,7 +27,7 @@ const STRAGGLER_MS = 100;
 
 /** What a recovery asks of all replicas, this node's own included. */
 export interface RecoveryLink {
-  fence: (node: number, target: SegmentTarget) => Promise<FenceAnswer>;
+  fence: (node: number, target: SegmentTarget) => Promise<FenceResponse>;
   /** `node` copies what it lacks, up to `end`, from the node `from`. */
   complete: (
     node: number,
@@ -52,7 +52,7 @@ export interface RecoveryParts {
 }
 
 /** The answer of the replica on `node`. */
-interface Answer extends FenceAnswer {
+interface Answer extends FenceResponse {
   node: number;
 }
 
@@ -85,7 +85,7 @@ export async function recoverSegment(parts: RecoveryParts, target: SegmentTarget
 }
 
 /** The answers of a segment's replicas. */
-interface AnsweredSegment {
+interface FencedSegment {
   answers: readonly Answer[];
   replicas: readonly number[];
   permanentlyLost: ReadonlySet<number>;
@@ -95,7 +95,7 @@ interface AnsweredSegment {
 async function sealLongest(
   parts: RecoveryParts,
   target: SegmentTarget,
-  segment: AnsweredSegment,
+  segment: FencedSegment,
 ): Promise<void> {
   const { answers, replicas } = segment;
   const decision = decideSeal(answers, segment);
@@ -159,7 +159,7 @@ function permanentlyLostReplicas(
   { replicas }: SegmentInfo,
   { state }: Metadata,
 ): ReadonlySet<number> {
-  return new Set(replicas.filter((id) => state.givenUp.has(id) || !state.nodes.has(id)));
+  return new Set(replicas.filter((id) => state.declaredLost.has(id) || !state.nodes.has(id)));
 }
 
 /**
@@ -181,9 +181,9 @@ export function decideSeal(
     if (answer.isCertain) certain++;
     if (answer.length > longest.length) longest = answer;
   }
-  const mayHaveLost = certain < neededAnswers(replicas.length);
-  const hasAnswered = (id: number) => answers.some((answer) => answer.node === id);
-  if (mayHaveLost && !replicas.every((id) => permanentlyLost.has(id) || hasAnswered(id))) {
+  const mayHaveLost = certain < neededResponses(replicas.length);
+  const hasResponded = (id: number) => answers.some((answer) => answer.node === id);
+  if (mayHaveLost && !replicas.every((id) => permanentlyLost.has(id) || hasResponded(id))) {
     return null;
   }
   return { longest, mayHaveLost };
@@ -194,7 +194,7 @@ function copiesFor(
   decision: SealDecision,
   segment: { replicas: readonly number[]; permanentlyLost: ReadonlySet<number> },
 ): { copies: number; counts: (node: number) => boolean } {
-  const needed = neededAnswers(segment.replicas.length);
+  const needed = neededResponses(segment.replicas.length);
   // Certain entries must be on as many disks as always, even if a node was given up. Otherwise their loss would be
   // silent.
   if (!decision.mayHaveLost) return { copies: needed, counts: () => true };
@@ -205,7 +205,7 @@ function copiesFor(
 }
 
 /** R − W + 1: this many replicas include one of every majority. */
-function neededAnswers(replicas: number): number {
+function neededResponses(replicas: number): number {
   return replicas - majorityOf(replicas) + 1;
 }
 
@@ -218,7 +218,7 @@ async function begin(metadata: Metadata, target: SegmentTarget): Promise<boolean
     await metadata.propose({ kind: "beginSeal", ...target });
     return true;
   } catch (error) {
-    if (error instanceof RefusedError) return false;
+    if (error instanceof RejectedError) return false;
     throw error;
   }
 }
@@ -345,7 +345,7 @@ async function seal(
   try {
     await parts.metadata.propose(command);
   } catch (error) {
-    if (!(error instanceof RefusedError)) throw error; // refused: another recovery was first
+    if (!(error instanceof RejectedError)) throw error; // refused: another recovery was first
   }
 }
 
@@ -389,12 +389,12 @@ function listsFromAtEnd(
 function transactionsAtEnd(
   { answers, longest }: Pick<SealDecision, "longest"> & { answers: readonly Answer[] },
   partition: PartitionInfo,
-): { undecidedFrom: number | null; abortedFrom: number | null } {
+): { firstUnstableOffset: number | null; abortedFrom: number | null } {
   const known = answers.find(({ length, transactions }) =>
     length === longest.length && transactions !== null
   );
-  const first = partition.undecidedFrom ?? openSegmentOf(partition).baseOffset;
-  const { abortedFrom, undecidedFrom } = known?.transactions ??
-    { undecidedFrom: first, abortedFrom: first };
-  return { undecidedFrom, abortedFrom };
+  const first = partition.firstUnstableOffset ?? openSegmentOf(partition).baseOffset;
+  const { abortedFrom, firstUnstableOffset } = known?.transactions ??
+    { firstUnstableOffset: first, abortedFrom: first };
+  return { firstUnstableOffset, abortedFrom };
 }

@@ -3,12 +3,12 @@ import fc from "fast-check";
 import { fake } from "../../../tests/helpers/fake.ts";
 import { SharedTimers, silentLogger } from "../../../world/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
-import { RefusedError, RemoteCorruptionError } from "../../common/mod.ts";
+import { RejectedError, RemoteCorruptionError } from "../../common/mod.ts";
 import { type Command, type Metadata, openSegmentOf } from "../../metadata/mod.ts";
 import { majorityOf } from "../../../raft/mod.ts";
 import { needsRecovery } from "./failover.ts";
 import { decideSeal, recoverSegment, type RecoveryLink } from "./recovery.ts";
-import type { FenceAnswer } from "../follower/mod.ts";
+import type { FenceResponse } from "../follower/mod.ts";
 import {
   creation,
   registration,
@@ -35,9 +35,9 @@ function answer(node: number, length: number, isCertain = true) {
 /** Decides for replicas 1, 2 and 3, unless others are given. */
 function judged(
   answers: ReturnType<typeof answer>[],
-  { replicas = [1, 2, 3], givenUp = [] }: { replicas?: number[]; givenUp?: number[] } = {},
+  { replicas = [1, 2, 3], declaredLost = [] }: { replicas?: number[]; declaredLost?: number[] } = {},
 ) {
-  return decideSeal(answers, { replicas, permanentlyLost: new Set(givenUp) });
+  return decideSeal(answers, { replicas, permanentlyLost: new Set(declaredLost) });
 }
 
 Deno.test("decideSeal() takes the longest of R − W + 1 certain answers", () => {
@@ -55,19 +55,19 @@ Deno.test("decideSeal() doesn't count uncertain answers, and reports a possible 
 
 Deno.test("decideSeal() doesn't wait for nodes that were given up, and reports a possible loss", () => {
   const stuck = [answer(1, 5), answer(2, 9, false)];
-  const verdict = judged(stuck, { givenUp: [3] })!;
+  const verdict = judged(stuck, { declaredLost: [3] })!;
   assert.deepEqual([verdict.longest.node, verdict.mayHaveLost], [2, true]);
-  assert.equal(judged([answer(1, 5)], { givenUp: [3] }), null);
+  assert.equal(judged([answer(1, 5)], { declaredLost: [3] }), null);
   // With enough certain answers nothing is lost, and no node need be given up.
-  assert.equal(judged([answer(1, 5), answer(3, 5)], { givenUp: [3] })!.mayHaveLost, false);
-  assert.equal(judged([], { replicas: [1], givenUp: [1] }), null);
+  assert.equal(judged([answer(1, 5), answer(3, 5)], { declaredLost: [3] })!.mayHaveLost, false);
+  assert.equal(judged([], { replicas: [1], declaredLost: [1] }), null);
 });
 
 Deno.test("decideSeal() waits for each node that was not given up", () => {
   // Node 1 was given up, but answers. Node 2 wasn't given up, and may have more.
   const answers = [answer(1, 5, false), answer(3, 5)];
-  assert.equal(judged(answers, { givenUp: [1] }), null);
-  const verdict = judged([...answers, answer(2, 9, false)], { givenUp: [1] })!;
+  assert.equal(judged(answers, { declaredLost: [1] }), null);
+  const verdict = judged([...answers, answer(2, 9, false)], { declaredLost: [1] })!;
   assert.deepEqual([verdict.longest.node, verdict.mayHaveLost], [2, true]);
 });
 
@@ -94,7 +94,7 @@ function metadataWith(replicas: number[]) {
   const propose = (command: Command): Promise<void> => {
     const outcome = state.apply(command, []);
     applied.push(command);
-    return outcome.ok ? Promise.resolve() : Promise.reject(new RefusedError(outcome.reason));
+    return outcome.ok ? Promise.resolve() : Promise.reject(new RejectedError(outcome.reason));
   };
   propose(creation(replicas));
   return { state, applied, metadata: fake<Metadata>({ state, propose }) };
@@ -120,7 +120,7 @@ Deno.test("recoverSegment() begins, fences, copies the missing tail, and only th
     fence: (node) => {
       steps.push(`fence ${node}, sealing: ${state.partitions.get("t")!.segments[0]!.isSealing}`);
       if (node === 1) return Promise.reject(new Error("it is dead"));
-      return Promise.resolve(answer(node, lengths.get(node)!) as FenceAnswer);
+      return Promise.resolve(answer(node, lengths.get(node)!) as FenceResponse);
     },
     complete: (node, _target, { from, end }) => {
       steps.push(`copy ${from} → ${node} up to ${end}`);
@@ -150,7 +150,7 @@ Deno.test("recoverSegment() seals nothing while too few replicas answer, and wor
   const link: RecoveryLink = {
     fence: (node) =>
       node === 3 || (isBack && node === 2)
-        ? Promise.resolve(answer(node, 2) as FenceAnswer)
+        ? Promise.resolve(answer(node, 2) as FenceResponse)
         : Promise.reject(new Error("it is dead")),
     complete: () => Promise.resolve(),
   };
@@ -165,7 +165,7 @@ Deno.test("recoverSegment() doesn't seal if too few replicas can take the tail",
   const { metadata, state } = metadataWith([1, 2, 3]);
   let isAlive = false;
   const link: RecoveryLink = {
-    fence: (node) => Promise.resolve(answer(node, node) as FenceAnswer),
+    fence: (node) => Promise.resolve(answer(node, node) as FenceResponse),
     complete: () => isAlive ? Promise.resolve() : Promise.reject(new Error("it has died since")),
   };
   await assert.rejects(recoveryOf(metadata, link, new SimClock()), /tail could not be copied/);
@@ -182,7 +182,7 @@ Deno.test("recoverSegment() does without a tail that is corrupt, if the others a
   const link: RecoveryLink = {
     fence: (node) => {
       const isCertain = node === 3 || (node === 2 && isTwoCertain);
-      return Promise.resolve(answer(node, node === 1 ? 10 : 6 + node, isCertain) as FenceAnswer);
+      return Promise.resolve(answer(node, node === 1 ? 10 : 6 + node, isCertain) as FenceResponse);
     },
     complete: (_node, _target, { from }) =>
       from === 1 ? Promise.reject(new RemoteCorruptionError("a frame")) : Promise.resolve(),
@@ -200,7 +200,7 @@ Deno.test("recoverSegment() waits only for the copies that are needed", async ()
   const clock = new SimClock();
   // Node 3 was down for long, and has much to copy.
   const link: RecoveryLink = {
-    fence: (node) => Promise.resolve(answer(node, node === 3 ? 0 : 5) as FenceAnswer),
+    fence: (node) => Promise.resolve(answer(node, node === 3 ? 0 : 5) as FenceResponse),
     complete: () => new Promise(() => {}),
   };
   recoveryOf(metadata, link, clock);
@@ -210,13 +210,13 @@ Deno.test("recoverSegment() waits only for the copies that are needed", async ()
 
 Deno.test("recoverSegment() needs as many copies as always, even if nodes were given up", async () => {
   const { metadata, state } = metadataWith([1, 2, 3]);
-  for (const id of [1, 2]) state.givenUp.add(id);
+  for (const id of [1, 2]) state.declaredLost.add(id);
   // Node 1 returned, with an entry that node 2 had acknowledged too.
   let isOneThere = true;
   const link: RecoveryLink = {
     fence: (node) => {
       if (node === 2 || (node === 1 && !isOneThere)) return Promise.reject(new Error("it is dead"));
-      return Promise.resolve(answer(node, node === 1 ? 10 : 9) as FenceAnswer);
+      return Promise.resolve(answer(node, node === 1 ? 10 : 9) as FenceResponse);
     },
     complete: () => Promise.reject(new Error("the disk is full")),
   };
@@ -234,12 +234,12 @@ Deno.test("recoverSegment() needs as many copies as always, even if nodes were g
 
 Deno.test("recoverSegment() doesn't count a given-up node's copy if fewer copies are enough", async () => {
   const { metadata, state } = metadataWith([1, 2, 3]);
-  for (const id of [1, 2]) state.givenUp.add(id);
+  for (const id of [1, 2]) state.declaredLost.add(id);
   let isRefused = true;
   const link: RecoveryLink = {
     fence: (node) => {
       if (node === 2) return Promise.reject(new Error("it is dead"));
-      return Promise.resolve(answer(node, node === 1 ? 10 : 9, false) as FenceAnswer);
+      return Promise.resolve(answer(node, node === 1 ? 10 : 9, false) as FenceResponse);
     },
     complete: () => isRefused ? Promise.reject(new Error("the disk is full")) : Promise.resolve(),
   };
@@ -299,12 +299,12 @@ Deno.test("recoverSegment() asks a replica that can read it whether the segment 
 });
 
 Deno.test("recoverSegment() takes what is undecided only from a replica of the sealed length", async () => {
-  const known = { undecidedFrom: 4, abortedFrom: null, abortsAt: null };
+  const known = { firstUnstableOffset: 4, abortedFrom: null, abortsAt: null };
   for (const transactions of [known, null]) {
     const { metadata, state } = metadataWith([1, 2, 3]);
     // Node 1 lacks the beginning of the transaction, and node 2 can't read it.
-    const answers = new Map<number, Partial<FenceAnswer>>([
-      [1, { length: 3, cursor: 0, transactions: { ...known, undecidedFrom: null } }],
+    const answers = new Map<number, Partial<FenceResponse>>([
+      [1, { length: 3, cursor: 0, transactions: { ...known, firstUnstableOffset: null } }],
       [2, {}],
       [3, { cursor: transactions && 0, transactions }],
     ]);
@@ -314,8 +314,8 @@ Deno.test("recoverSegment() takes what is undecided only from a replica of the s
       complete: () => Promise.resolve(),
     };
     await recoveryOf(metadata, link, new SimClock());
-    const { aborted, undecidedFrom } = state.partitions.get("t")!;
-    assert.deepEqual([undecidedFrom, aborted.length], transactions === null ? [0, 1] : [4, 0]);
+    const { aborted, firstUnstableOffset } = state.partitions.get("t")!;
+    assert.deepEqual([firstUnstableOffset, aborted.length], transactions === null ? [0, 1] : [4, 0]);
   }
 });
 
@@ -323,7 +323,7 @@ Deno.test("recoverSegment() changes nothing if another recovery was first", asyn
   const { metadata, state, applied } = metadataWith([1, 2, 3]);
   const clock = new SimClock();
   const link: RecoveryLink = {
-    fence: (node) => Promise.resolve(answer(node, 3) as FenceAnswer),
+    fence: (node) => Promise.resolve(answer(node, 3) as FenceResponse),
     complete: () => Promise.resolve(),
   };
   await Promise.all([recoveryOf(metadata, link, clock), recoveryOf(metadata, link, clock)]);
@@ -369,7 +369,7 @@ Deno.test("recoverSegment() doesn't wait for nodes that were removed before they
   const link: RecoveryLink = {
     fence: (node) => {
       if (node !== 1) return Promise.reject(new Error("it has left"));
-      return Promise.resolve(answer(1, 4) as FenceAnswer);
+      return Promise.resolve(answer(1, 4) as FenceResponse);
     },
     complete: () => Promise.reject(new Error("it has left")),
   };
@@ -383,11 +383,11 @@ Deno.test("recoverSegment() doesn't wait for nodes that were removed before they
 Deno.test("recoverSegment() leaves a partition alone that was deleted and created again meanwhile", async () => {
   const { metadata, applied } = metadataWith([1, 2, 3]);
   const link: RecoveryLink = {
-    fence: (node) => Promise.resolve(answer(node, node) as FenceAnswer),
+    fence: (node) => Promise.resolve(answer(node, node) as FenceResponse),
     complete: async (node) => {
       if (node !== 2) return;
       const options = { timeoutMs: 0 };
-      await metadata.propose({ kind: "deleteTopic", topic: "t", bornSegment: 1 }, options);
+      await metadata.propose({ kind: "deleteTopic", topic: "t", topicEpoch: 1 }, options);
       await metadata.propose({ ...applied[0]!, firstSegment: 2 } as Command, options);
     },
   };

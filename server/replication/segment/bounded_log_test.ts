@@ -6,7 +6,7 @@ import {
   type RecordBatch,
   RecordBatchBuilder,
 } from "../../../storage/mod.ts";
-import { producedBatch } from "../../../tests/helpers/messages/mod.ts";
+import { producedBatch } from "../../../tests/helpers/records/mod.ts";
 import { SeededRandom, SimClock, SimDrive } from "../../../tests/sim/world/mod.ts";
 import { UnavailableError } from "../../common/mod.ts";
 import { BoundedLog, readMessagesBefore } from "./bounded_log.ts";

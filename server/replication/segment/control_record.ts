@@ -14,7 +14,7 @@
  * | … | kind 2, if the position is its own: the table (`producer_table.ts`) |
  * | … | kind 5: a snapshot of the queues (`queues/queue_record.ts`) |
  * | 8, … | kind 7: position of the record of kind 5 or 7 before it, and the changes since that one |
- * | … | kind 6: the part (`queues/list_part.ts`) |
+ * | … | kind 6: the part (`queues/delay_list_part.ts`) |
  * | 8, 4, 8 | kinds 3, 4: producer id, epoch, the transaction's number |
  * | 1… | kinds 3, 4: whether it aborts messages, and then an {@link abortList} |
  *
@@ -51,7 +51,7 @@ const KIND_QUEUE_CHANGES = 7;
 /** What readers must know of transactions, at some place in a segment. Offsets are those of the partition. */
 export interface TransactionSummary {
   /** First offset of the oldest open transaction; `null`: none is open. */
-  readonly undecidedFrom: number | null;
+  readonly firstUnstableOffset: number | null;
   /** First offset of the oldest transaction that was aborted in this segment; `null`: none was. */
   readonly abortedFrom: number | null;
   /** Position of the last record with an {@link AbortList}. */
@@ -60,26 +60,26 @@ export interface TransactionSummary {
 
 /** Nothing is open, and nothing was aborted. */
 export const NO_TRANSACTIONS: TransactionSummary = {
-  undecidedFrom: null,
+  firstUnstableOffset: null,
   abortedFrom: null,
   abortsAt: null,
 };
 
 /** What the partition's open segment begins with. */
-export function inheritedTransactions({ undecidedFrom }: PartitionInfo): TransactionSummary {
-  return undecidedFrom === null ? NO_TRANSACTIONS : { ...NO_TRANSACTIONS, undecidedFrom };
+export function inheritedTransactions({ firstUnstableOffset }: PartitionInfo): TransactionSummary {
+  return firstUnstableOffset === null ? NO_TRANSACTIONS : { ...NO_TRANSACTIONS, firstUnstableOffset };
 }
 
 /** One byte where there are no transactions. */
 export const transactionSummary: Field<TransactionSummary> = mapped(
   orNull(struct<TransactionSummary>({
-    undecidedFrom: orNull(u64),
+    firstUnstableOffset: orNull(u64),
     abortedFrom: orNull(u64),
     abortsAt: orNull(u64),
   })),
   {
     from: (summary) =>
-      summary.undecidedFrom === null && summary.abortedFrom === null ? null : summary,
+      summary.firstUnstableOffset === null && summary.abortedFrom === null ? null : summary,
     to: (stored) => stored ?? NO_TRANSACTIONS,
   },
 );
@@ -160,7 +160,7 @@ export function encodeTable(
   before: Control,
   { table, position, nowMs }: { table: ProducerTable; position: number; nowMs: number },
 ): Uint8Array {
-  const transactions = { ...before.transactions, undecidedFrom: table.undecidedFrom() };
+  const transactions = { ...before.transactions, firstUnstableOffset: table.firstUnstableOffset() };
   const writer = beginRecord(KIND_PRODUCERS, { ...before, tableAt: position, transactions });
   table.write(writer, nowMs);
   return writer.view;

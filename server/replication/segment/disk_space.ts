@@ -35,7 +35,7 @@ export class DiskSpace {
   readonly #parts: DiskSpaceParts;
   #isFull = false;
   /** Length of the largest append that found no room here. */
-  #refusedBytes = 0;
+  #rejectedBytes = 0;
   /** Length of the smallest append that found no room, here or on a majority, since one of that length succeeded. */
   #tooLongBytes = Infinity;
 
@@ -59,32 +59,32 @@ export class DiskSpace {
   }
 
   /** An append of this length found no room on a majority of the nodes. */
-  refusedElsewhere(lengthBytes: number): void {
+  rejectedByReplicas(lengthBytes: number): void {
     this.#tooLongBytes = Math.min(this.#tooLongBytes, lengthBytes);
   }
 
   /** An append of this length found no room here. Resolves when there is room again. */
   async refused(lengthBytes: number): Promise<void> {
     const { clock, availability, logger } = this.#parts;
-    this.refusedElsewhere(lengthBytes);
-    this.#refusedBytes = Math.max(this.#refusedBytes, lengthBytes);
+    this.rejectedByReplicas(lengthBytes);
+    this.#rejectedBytes = Math.max(this.#rejectedBytes, lengthBytes);
     if (this.#isFull) return;
     this.#isFull = true;
     logger.log("warn", "the disk is full: this node takes no new segments until there is room", {
-      refusedBytes: lengthBytes,
+      rejectedBytes: lengthBytes,
     });
     do {
       availability.announceDiskFull();
       await sleep(clock, TRIAL_EVERY_MS);
-    } while (!await this.#hasRoomFor(this.#refusedBytes));
+    } while (!await this.#hasCapacityFor(this.#rejectedBytes));
     this.#isFull = false;
-    this.#refusedBytes = 0;
+    this.#rejectedBytes = 0;
     logger.log("info", "there is room on disk again: this node takes new segments");
     availability.announceDiskFree();
   }
 
   /** Returns true also if the store takes nothing for another reason, for example because it is closed. */
-  async #hasRoomFor(lengthBytes: number): Promise<boolean> {
+  async #hasCapacityFor(lengthBytes: number): Promise<boolean> {
     const { store } = this.#parts;
     try {
       const log = store.get(TRIAL_LOG) ?? store.create(TRIAL_LOG, { durability: "each" });

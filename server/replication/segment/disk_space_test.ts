@@ -56,7 +56,7 @@ Deno.test("DiskSpace.mayFit() is false only for lengths that failed, until one o
   const room = new DiskSpace({ ...parts, store: {} as LogStore });
   room.refused(12_000_000);
   assert.deepEqual([room.mayFit(20), room.mayFit(12_000_000)], [true, false]);
-  room.refusedElsewhere(500);
+  room.rejectedByReplicas(500);
   room.taken(499);
   assert.deepEqual([room.mayFit(499), room.mayFit(500)], [true, false]);
   room.taken(500);

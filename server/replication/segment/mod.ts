@@ -17,6 +17,6 @@ export * from "./segment_events.ts";
 export * from "./segment_name.ts";
 export * from "./segment_trace.ts";
 export * from "./stored_log.ts";
-export * from "./summed_log.ts";
+export * from "./aggregated_log.ts";
 export * from "./timestamps.ts";
 export * from "./whole_batch_read.ts";

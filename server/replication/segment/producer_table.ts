@@ -44,17 +44,17 @@ import {
   type TransactionNumber,
   UnavailableError,
 } from "../../common/mod.ts";
-import { SEQUENCES } from "../../messages/mod.ts";
+import { SEQUENCES } from "../../records/mod.ts";
 import { fairCap } from "../../quotas/mod.ts";
 
 /** How many batches of each producer are known. Clients of Kafka have at most so many without an answer. */
 export const KNOWN_BATCHES = 5;
 /** A producer that was silent for so long is forgotten, milliseconds. */
-const SILENT_MS_MAX = 24 * 3600 * 1000;
+const PRODUCER_EXPIRY_MS = 24 * 3600 * 1000;
 /** Above this number, producers are forgotten sooner. */
-export const PRODUCERS_KEPT = 10_000;
+export const PRODUCERS_RETAINED = 10_000;
 /** But not before they were silent for so long, milliseconds. */
-export const PRODUCER_SILENT_MS_MIN: number = 3600 * 1000;
+export const PRODUCER_IDLE_MS_MIN: number = 3600 * 1000;
 /**
  * Above this number, producers with nothing to repeat are forgotten after so many milliseconds. Each transaction over HTTP
  * may have a producer of its own. No answer of the coordinator is on its way for so long.
@@ -264,7 +264,7 @@ export class ProducerTable {
   }
 
   /** The log says that a transaction begins at `openFrom`, or with `null` that it has ended. */
-  noteTransaction(
+  recordTransaction(
     { producerEpoch: epoch, producerId, transaction: number }: ProducerTransaction,
     { openFrom, nowMs }: { openFrom: number | null; nowMs: number },
   ): void {
@@ -276,7 +276,7 @@ export class ProducerTable {
   }
 
   /** First offset of the oldest open transaction, perhaps without that of one producer; `null`: there is none. */
-  undecidedFrom(exceptId: bigint | null = null): number | null {
+  firstUnstableOffset(exceptId: bigint | null = null): number | null {
     for (const { id, transaction } of this.#open ?? []) {
       if (id !== exceptId) return transaction!.openFrom;
     }
@@ -321,15 +321,15 @@ export class ProducerTable {
    * long as nobody repeats a batch after that time.
    */
   forget(nowMs: number): void {
-    this.#forgetSilent(nowMs, SILENT_MS_MAX);
-    if (this.size > PRODUCERS_KEPT) this.#forgetSilent(nowMs, PRODUCER_SILENT_MS_MIN);
+    this.#expireIdle(nowMs, PRODUCER_EXPIRY_MS);
+    if (this.size > PRODUCERS_RETAINED) this.#expireIdle(nowMs, PRODUCER_IDLE_MS_MIN);
     if (this.size > PRODUCERS_MAX) this.#evict();
     this.#sweepAt = this.size + SWEEP_EVERY;
     this.#sweptMs = nowMs;
   }
 
   /** Calls {@link forget} if the last call is long ago. */
-  maybeForget(nowMs: number): void {
+  maybeExpire(nowMs: number): void {
     if (nowMs - this.#sweptMs >= SWEEP_MS) this.forget(nowMs);
   }
 
@@ -433,7 +433,7 @@ export class ProducerTable {
     }
   }
 
-  #forgetSilent(nowMs: number, silentMs: number): void {
+  #expireIdle(nowMs: number, silentMs: number): void {
     const isMany = this.size > SPENT_KEPT;
     for (const producer of this.#producers.values()) {
       // ⛔ Never one with an open transaction: its messages would be read, and an abort would find nothing to hide.

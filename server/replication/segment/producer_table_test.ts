@@ -9,7 +9,7 @@ import { ByteReader, ByteWriter, MalformedError } from "../../../world/mod.ts";
 import {
   KNOWN_BATCHES,
   OPEN_TRANSACTIONS_MAX,
-  PRODUCERS_KEPT,
+  PRODUCERS_RETAINED,
   ProducerTable,
 } from "./producer_table.ts";
 
@@ -112,12 +112,12 @@ Deno.test("ProducerTable forgets producers after a day, and after an hour if the
   assert.equal(table.size, 2);
   table.forget(24 * HOUR_MS);
   assert.equal(table.size, 1);
-  for (let id = 10; id < 11 + PRODUCERS_KEPT; id++) add(id, 24 * HOUR_MS);
-  assert.equal(table.size, PRODUCERS_KEPT + 1, "only producer 2 was silent for an hour");
-  for (let id = 0; id < 2 * PRODUCERS_KEPT; id++) add(50_000 + id, 25 * HOUR_MS - 1);
-  assert.equal(table.size, 3 * PRODUCERS_KEPT + 1, "nobody is forgotten within an hour");
+  for (let id = 10; id < 11 + PRODUCERS_RETAINED; id++) add(id, 24 * HOUR_MS);
+  assert.equal(table.size, PRODUCERS_RETAINED + 1, "only producer 2 was silent for an hour");
+  for (let id = 0; id < 2 * PRODUCERS_RETAINED; id++) add(50_000 + id, 25 * HOUR_MS - 1);
+  assert.equal(table.size, 3 * PRODUCERS_RETAINED + 1, "nobody is forgotten within an hour");
   table.forget(25 * HOUR_MS);
-  assert.equal(table.size, 2 * PRODUCERS_KEPT);
+  assert.equal(table.size, 2 * PRODUCERS_RETAINED);
 });
 
 Deno.test("ProducerTable keeps few producers of a quiet partition, however many there were", () => {
@@ -195,10 +195,10 @@ Deno.test("ProducerTable has only so many open transactions, and names the oldes
   const table = new ProducerTable();
   const of = (id: number) => ({ producerId: BigInt(id), producerEpoch: 3, transaction: 9n });
   for (let id = 0; id < OPEN_TRANSACTIONS_MAX; id++) {
-    table.noteTransaction(of(id), { openFrom: 100 + id, nowMs: id });
+    table.recordTransaction(of(id), { openFrom: 100 + id, nowMs: id });
   }
   assert.throws(() => table.mustBeAbleToBegin(of(OPEN_TRANSACTIONS_MAX)), UnavailableError);
-  table.noteTransaction(of(0), { openFrom: null, nowMs: 20_000 });
+  table.recordTransaction(of(0), { openFrom: null, nowMs: 20_000 });
   table.mustBeAbleToBegin(of(OPEN_TRANSACTIONS_MAX));
   const writer = new ByteWriter();
   table.write(writer, 20_000);
@@ -212,7 +212,7 @@ Deno.test("ProducerTable.forget() soon drops many producers whose transactions h
   for (let id = 0n; id < 2000n; id++) {
     table.found(batchOf(0, 1, { id }), { offset: 0, nowMs: 0 });
     const ended = { producerId: id, producerEpoch: id < 10n ? 0 : 1, transaction: 9n };
-    table.noteTransaction(ended, { openFrom: null, nowMs: 0 });
+    table.recordTransaction(ended, { openFrom: null, nowMs: 0 });
   }
   table.forget(60_000);
   assert.equal(table.size, 2000);

@@ -14,7 +14,7 @@ import { type AbortedRange, type AbortList, decodeControl, stepIn } from "./cont
 const RANGES_MAX = 16 * 1024;
 
 /** Which lists to read. */
-export interface WantedAborts {
+export interface AbortListQuery {
   /** Position of a committed record with a list, or the length of a sealed segment. */
   readonly position: number;
   /** The position is that length. */
@@ -29,7 +29,7 @@ export interface WantedAborts {
  * @throws {UnavailableError} This replica lacks the records, or isn't aligned with the seal yet.
  * @throws {CorruptionError | MalformedError}
  */
-export async function readAborts(source: LogSource, wanted: WantedAborts): Promise<AbortList> {
+export async function readAborts(source: LogSource, wanted: AbortListQuery): Promise<AbortList> {
   const { isLength, position } = wanted;
   const log = new BoundedLog(source, isLength ? position : position + 1);
   let at = isLength ? await lastListOf(log) : position;

@@ -7,7 +7,7 @@
 import { RecordReader } from "../../../storage/mod.ts";
 import { assertLocal } from "../../../world/mod.ts";
 import { READ_BYTES_MAX } from "../../common/mod.ts";
-import { decodeBatchHeader } from "../../messages/mod.ts";
+import { decodeBatchHeader } from "../../records/mod.ts";
 import type { BoundedLog } from "./bounded_log.ts";
 import { decodeControl, stepIn, tableIn } from "./control_record.ts";
 import { ProducerTable } from "./producer_table.ts";
@@ -63,7 +63,7 @@ export async function replayProducers(
       } else if (reader.isControl) {
         const step = stepIn(reader.payload());
         if (step !== null) {
-          table.noteTransaction(step, { openFrom: step.isBegin ? offset : null, nowMs });
+          table.recordTransaction(step, { openFrom: step.isBegin ? offset : null, nowMs });
         }
       }
       offset += reader.offsets;

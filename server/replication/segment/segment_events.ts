@@ -33,7 +33,7 @@ export interface HeldLog extends Where {
 }
 
 /** The answer to a fence, as the recovering node received it. */
-export interface HeardAnswer {
+export interface ReceivedFenceResponse {
   node: number;
   length: number;
   isCertain: boolean;
@@ -76,14 +76,14 @@ export type EventOfSegment =
   | { kind: "fence" }
   /** `AnswerFence`: what a replica is about to answer. `cursor`: from its last control record. */
   | {
-    kind: "answerFence";
+    kind: "handleFence";
     length: number;
     entries: number;
     isCertain: boolean;
     cursor: number | null;
   }
   /** `Decide`: the answers that a recovery continues with. */
-  | { kind: "decide"; answers: HeardAnswer[]; length: number; mayHaveLost: boolean }
+  | { kind: "decide"; answers: ReceivedFenceResponse[]; length: number; mayHaveLost: boolean }
   /** `ProposeSeal`: a recovery is about to propose its seal. */
   | { kind: "proposeSeal"; count: number; length: number; cursor: number; mayHaveLost: boolean }
   /** An append failed on this node's disk. Its log has this length again. */

@@ -8,7 +8,7 @@
 
 import { wrapU32 } from "../../../world/mod.ts";
 import { RecordReader } from "../../../storage/mod.ts";
-import { messagesOf } from "../../messages/mod.ts";
+import { messagesOf } from "../../records/mod.ts";
 import { decodeControl } from "./control_record.ts";
 import type { SegmentEvent, SegmentEvents } from "./segment_events.ts";
 

@@ -1,5 +1,5 @@
 /**
- * A sealed segment's log in the bucket, as its readers see it. `server/bucket/` implements this, on nodes that have a bucket.
+ * A sealed segment's log in the bucket, as its readers see it. `server/features/backup/` implements this, on nodes that have a bucket.
  *
  * @module
  */
@@ -25,12 +25,12 @@ export interface StoredLog extends LogSource {
 }
 
 /**
- * Opens a log; `null`: metadata doesn't say that the bucket has it. With `isImpatient` a call that would have to wait fails at
- * once, with a {@link NotYetError}. `known` is the segment as the caller has found it: metadata lacks it if it is folded.
+ * Opens a log; `null`: metadata doesn't say that the bucket has it. With `isNonBlocking` a call that would have to wait fails at
+ * once, with a {@link WouldBlockError}. `known` is the segment as the caller has found it: metadata lacks it if it is folded.
  */
 export type StoredLogs = (
   target: SegmentTarget,
-  options?: { isImpatient?: boolean | undefined; known?: SegmentInfo | undefined },
+  options?: { isNonBlocking?: boolean | undefined; known?: SegmentInfo | undefined },
 ) => StoredLog | null;
 
 /** The segments of a folded range, from its manifest. */
@@ -49,7 +49,7 @@ export interface RangeSegments {
 /** Reads the manifest of a folded range. It fails as the calls of a {@link StoredLog} do. */
 export type Manifests = (
   folded: { partition: PartitionInfo; range: FoldedRange },
-  options?: { isImpatient?: boolean | undefined },
+  options?: { isNonBlocking?: boolean | undefined },
 ) => Promise<RangeSegments>;
 
 /** Reads the manifest of a folded range. `manifests`: `undefined` on a node without a bucket. */
@@ -65,7 +65,7 @@ export async function mustReadManifest(
 }
 
 /** The records are in flight to this node: from the bucket, or from the leader. */
-export class NotYetError extends UnavailableError {
+export class WouldBlockError extends UnavailableError {
   /** @param arrival Resolves when another attempt may succeed. */
   constructor(readonly arrival: Promise<void>) {
     super("the messages are on their way to this node");

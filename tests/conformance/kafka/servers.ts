@@ -7,7 +7,7 @@
 import { readOwnerToken, readPem } from "../../../cli/common/mod.ts";
 import { findFreePorts, LocalCluster, LocalNode } from "../../../tools/local/mod.ts";
 import { WalrusClient } from "../../../client/mod.ts";
-import type { Right } from "../../../server/sessions/http/api.ts";
+import type { AclBinding } from "../../../server/protocols/http/api.ts";
 import { inFolder } from "../../helpers/world/mod.ts";
 import { makeCertificates } from "../../cluster/certificates.ts";
 import { usersBy } from "../../helpers/users.ts";
@@ -31,7 +31,7 @@ const USER = {
     { operation: "write", resource: "topic", name: "orders*" },
     { operation: "read", resource: "topic", name: "orders*" },
     { operation: "read", resource: "group", name: "billing*" },
-  ] satisfies readonly Right[],
+  ] satisfies readonly AclBinding[],
 } as const;
 
 /** A running server, as a suite needs it. */

@@ -124,8 +124,8 @@ function step(model: Model, event: TraceEvent): void {
       return failover.startRecovery(model, event);
     case "fence":
       return failover.fence(model, event);
-    case "answerFence":
-      return failover.answerFence(model, event);
+    case "handleFence":
+      return failover.handleFence(model, event);
     case "decide":
       return failover.decide(model, event);
     case "proposeSeal":

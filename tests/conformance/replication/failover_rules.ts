@@ -38,7 +38,7 @@ function mustBeAsked(
 }
 
 /** `AnswerFence`, at the replica. The answer may arrive at any later time. */
-export function answerFence(model: Model, event: EventOf<"answerFence">): void {
+export function handleFence(model: Model, event: EventOf<"handleFence">): void {
   const { node, segment } = mustBeAsked(model, event, "AnswerFence");
   const replica = model.replica(node, segment);
   const { length, isCertain } = event;
@@ -104,16 +104,16 @@ export function decide(model: Model, event: EventOf<"decide">): void {
     );
   }
   const certain = answers.filter((answer) => answer.isCertain).length;
-  const hasQuorum = certain >= segment.answersNeeded;
+  const hasQuorum = certain >= segment.responsesNeeded;
   need(
     hasQuorum || answers.length === segment.members.length,
     "EnoughAnswers",
-    () => `${certain} certain answers of ${answers.length}, ${segment.answersNeeded} are needed`,
+    () => `${certain} certain answers of ${answers.length}, ${segment.responsesNeeded} are needed`,
   );
   need(
     mayHaveLost === !hasQuorum,
     "LossIsNeverSilent",
-    () => `${certain} certain answers, ${segment.answersNeeded} are needed`,
+    () => `${certain} certain answers, ${segment.responsesNeeded} are needed`,
   );
   need(
     length === Math.max(...answers.map((answer) => answer.length)),
@@ -145,7 +145,7 @@ export function proposeSeal(model: Model, event: EventOf<"proposeSeal">): void {
   // Nodes delete their replicas of a deleted segment. A proposal by a node that doesn't know that yet is too late.
   const isOver = segment.isSealed || segment.goneAt !== Infinity;
   need(
-    isOver || model.holding(segment, length) >= segment.answersNeeded,
+    isOver || model.holding(segment, length) >= segment.responsesNeeded,
     "CopiesSurviveAFailure",
     () => `${model.holding(segment, length)} nodes hold it all`,
   );

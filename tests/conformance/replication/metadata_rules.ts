@@ -50,10 +50,10 @@ export function learn(model: Model, event: EventOf<"learn">): void {
 /** Commands that the specification doesn't have. Their order doesn't matter. */
 function isAside({ kind }: Command): boolean {
   return kind === "addReplica" || kind === "dropReplica" || kind === "drainNode" ||
-    kind === "giveUpNode" || kind === "removeNode" || kind === "raiseFormat" ||
+    kind === "declareNodeLost" || kind === "removeNode" || kind === "raiseFormat" ||
     kind === "expectNodes" || kind === "rotateSecret" || kind === "reassignTopic" ||
     kind === "changeSettings" || kind === "beginRewrite" || kind === "replaceSegments" ||
-    kind === "endCompaction" || kind === "storeSegments" || kind === "releaseSegments" ||
+    kind === "endCompaction" || kind === "storeSegments" || kind === "offloadSegments" ||
     kind === "foldSegments" || kind === "trimFolded" || kind === "unfoldSegments" ||
     kind.includes("Backup");
 }
@@ -167,7 +167,7 @@ function addPartitions(
   const first = model.partitions.get(topic);
   const isNext = model.partitions.has(partitionName(topic, from - 1)) &&
     !model.partitions.has(partitionName(topic, from));
-  const number = command.bornSegment;
+  const number = command.topicEpoch;
   if (first?.segments[0]?.number !== number || !isNext) return;
   openPartitions(model, command, { from, isSynced: first.isSynced, number, index });
 }
@@ -196,7 +196,7 @@ function deleteTopic(
   index: number,
 ): void {
   const { topic } = command;
-  if (model.partitions.get(topic)?.segments[0]?.number !== command.bornSegment) return;
+  if (model.partitions.get(topic)?.segments[0]?.number !== command.topicEpoch) return;
   let last = 0;
   for (const partition of model.partitions.values()) {
     if (topicOfPartition(partition.name) !== topic) continue;
@@ -216,7 +216,7 @@ function trimPartition(
   const partition = model.partitions.get(command.partition);
   if (!partition) return;
   const { firstOffset, firstSegment } = command;
-  partition.hiddenBefore = Math.max(partition.hiddenBefore, firstOffset);
+  partition.deleteRecordsOffset = Math.max(partition.deleteRecordsOffset, firstOffset);
   const stays = firstOffset > 0
     ? Math.min(partition.producersSegment, partition.queuesSegment)
     : Infinity;
@@ -355,9 +355,9 @@ function sealSegment(
     cursor: Math.max(seal.cursor, partition.firstOffset),
   });
   // Not in the specification: metadata drops a segment without entries, and nodes delete their replicas.
-  const isNeedless = seal.count === 0 && !seal.mayHaveLost && !command.hasProducers &&
+  const isUnneeded = seal.count === 0 && !seal.mayHaveLost && !command.hasProducers &&
     !command.hasQueues;
-  if (isNeedless) segment!.goneAt = Math.min(segment!.goneAt, index);
+  if (isUnneeded) segment!.goneAt = Math.min(segment!.goneAt, index);
 }
 
 function isSameSeal(a: Proposal, b: Proposal): boolean {

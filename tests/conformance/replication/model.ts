@@ -151,7 +151,7 @@ export class SegmentModel {
   }
 
   /** R − W + 1. */
-  get answersNeeded(): number {
+  get responsesNeeded(): number {
     return this.members.length - this.majority + 1;
   }
 
@@ -203,7 +203,7 @@ export class SegmentModel {
   }
 
   /** How many entries may be consumed. */
-  get committedEntries(): number {
+  get committedMessageCount(): number {
     return this.seal?.count ?? this.entriesBefore(this.committed);
   }
 
@@ -251,7 +251,7 @@ export class PartitionModel {
   /** The oldest segment with one of their lists. */
   listsFrom: number | null = null;
   /** Entries before this offset are hidden. */
-  hiddenBefore = 0;
+  deleteRecordsOffset = 0;
 
   constructor(name: string, isSynced: boolean) {
     this.name = name;
@@ -265,7 +265,7 @@ export class PartitionModel {
   /** The offset of the first entry that was not trimmed. */
   get firstOffset(): number {
     const kept = this.segments.find(({ goneAt, isReplaced }) => goneAt === Infinity || isReplaced);
-    return Math.max(this.hiddenBefore, kept?.base ?? 0);
+    return Math.max(this.deleteRecordsOffset, kept?.base ?? 0);
   }
 }
 

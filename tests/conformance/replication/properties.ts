@@ -29,7 +29,7 @@ export function checkSeal(model: Model, segment: SegmentModel): void {
   );
   hold(
     seal.mayHaveLost || !partition.isSynced ||
-      model.holding(segment, seal.length) >= segment.answersNeeded - segment.lostOn.size,
+      model.holding(segment, seal.length) >= segment.responsesNeeded - segment.lostOn.size,
     "SealedIsOnEnoughDisks",
     () =>
       `${name} is sealed at ${seal.length}, which ${
@@ -87,11 +87,11 @@ export function checkMove(segment: SegmentModel, move: { from: number; to: numbe
     () => `${segment.name}: the cursor went from ${from} to ${to}`,
   );
   hold(
-    to <= segment.base + segment.committedEntries,
+    to <= segment.base + segment.committedMessageCount,
     "ReadCursorBounds",
     () =>
       `${segment.name}: the cursor is at ${to}, ${
-        segment.base + segment.committedEntries
+        segment.base + segment.committedMessageCount
       } are committed`,
   );
 }

@@ -135,7 +135,7 @@ export function sealing(
     hasQueues: false,
     listsFrom: null,
     extraBytes: 0,
-    undecidedFrom: null,
+    firstUnstableOffset: null,
     abortedFrom: null,
     cursor,
     nextLeader: leader,
@@ -163,7 +163,7 @@ export function begin(nodes: readonly number[] = [2, 3], by = 2): TraceEvent[] {
 /** A replica is fenced and answers. */
 export function fence(node: number, length: number, isCertain = true): TraceEvent[] {
   const answer = { length, entries: length, isCertain, cursor: null };
-  return [on(node, "fence"), on(node, "answerFence", answer)];
+  return [on(node, "fence"), on(node, "handleFence", answer)];
 }
 
 /** Node 2 decides with these answers: [node, length]. */

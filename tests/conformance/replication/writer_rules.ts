@@ -113,9 +113,9 @@ function mustBeTake(segment: SegmentModel, { records, position }: EventOf<"appen
   need(cursor === settled, "Take", `a move to ${cursor} is not committed yet`);
   need(to >= (unawaited?.from ?? cursor), "CursorNeverMovesBack", `the cursor is at ${cursor}`);
   need(
-    to <= segment.base + segment.committedEntries,
+    to <= segment.base + segment.committedMessageCount,
     "Take",
-    () => `${segment.base + segment.committedEntries} entries are committed`,
+    () => `${segment.base + segment.committedMessageCount} entries are committed`,
   );
   const readTo = Math.max(segment.writer!.readTo, segment.partition.firstOffset);
   need(to === cursor || to <= readTo, "NoneSkipped", () => `entries were read up to ${readTo}`);
@@ -137,7 +137,7 @@ export function take(model: Model, event: EventOf<"take">): void {
   let offset = event.offset;
   for (const record of event.records) {
     while (
-      at >= 0 && offset >= partition.segments[at]!.base + partition.segments[at]!.committedEntries
+      at >= 0 && offset >= partition.segments[at]!.base + partition.segments[at]!.committedMessageCount
     ) {
       if (++at >= partition.segments.length) at = -1;
     }

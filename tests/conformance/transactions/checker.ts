@@ -5,15 +5,15 @@
  * @module
  */
 
-import type { BornPartition } from "../../../server/common/mod.ts";
-import { type CursorEntry, CURSORS_TOPIC, decodeEntry } from "../../../server/cursors/mod.ts";
-import { decodeBatchHeader, isAbortMarker, messagesOf } from "../../../server/messages/mod.ts";
+import type { PartitionWithEpoch } from "../../../server/common/mod.ts";
+import { type OffsetRecord, INTERNAL_OFFSETS_TOPIC, decodeEntry } from "../../../server/features/groups/offsets/mod.ts";
+import { decodeBatchHeader, isAbortMarker, messagesOf } from "../../../server/records/mod.ts";
 import { type SegmentEvent, stepIn } from "../../../server/replication/segment/mod.ts";
 import {
   decodeTransactionChange,
   offsetKey,
   TransactionalId,
-} from "../../../server/transactions/transactional_id.ts";
+} from "../../../server/features/transactions/transactional_id.ts";
 import { RecordReader } from "../../../storage/mod.ts";
 import type { Model, SegmentModel } from "../replication/model.ts";
 import { RefusedEventError } from "../replication/refusal.ts";
@@ -55,7 +55,7 @@ export class TransactionChecker {
     const steps: Placed[] = [];
     const reader = new RecordReader(event.batch.bytes);
     for (let { position } = event; reader.next(); position += reader.positions) {
-      for (const step of event.partition === CURSORS_TOPIC ? entriesIn(reader) : stepsIn(reader)) {
+      for (const step of event.partition === INTERNAL_OFFSETS_TOPIC ? entriesIn(reader) : stepsIn(reader)) {
         const place = { position, isCut: false };
         const isCommitted = () =>
           !place.isCut && place.position < (segment.seal?.length ?? segment.committed);
@@ -88,8 +88,8 @@ function nameOf({ partition: { name, segments } }: SegmentModel): string {
   return `${name} ${segments[0]!.number}`;
 }
 
-function bornName({ bornSegment, partition }: BornPartition): string {
-  return `${partition} ${bornSegment}`;
+function bornName({ topicEpoch, partition }: PartitionWithEpoch): string {
+  return `${partition} ${topicEpoch}`;
 }
 
 /** What a partition's record says. */
@@ -115,7 +115,7 @@ function entriesIn({ bytes, end, isControl, recordStart }: RecordReader): Step[]
 }
 
 /** `null`: it is the tombstone of a change, which says nothing. */
-function stepOfEntry(entry: CursorEntry): Step | null {
+function stepOfEntry(entry: OffsetRecord): Step | null {
   if (entry.kind === "move") {
     const key = offsetKey({ groupId: entry.cursor, partition: entry.partition.name });
     return { kind: "position", key };

@@ -10,7 +10,7 @@ import {
   manifestObjectName,
   segmentIdOf,
   segmentObjectName,
-} from "../../../server/bucket/mod.ts";
+} from "../../../server/features/backup/mod.ts";
 import type { SegmentInfo } from "../../../server/metadata/mod.ts";
 import {
   concatBytes,
@@ -67,9 +67,9 @@ export class AgedBucket implements ObjectStore {
   constructor({ clusterId, content, manifests, partitions, segments }: AgedContent) {
     const split = (name: string) => /^(.*\/)(.*)$/.exec(name)!.slice(1) as [string, string];
     const segmentName = (name: string, segment: SegmentInfo) =>
-      split(segmentObjectName(clusterId, segmentIdOf({ name, bornSegment: 1 }, segment)));
+      split(segmentObjectName(clusterId, segmentIdOf({ name, topicEpoch: 1 }, segment)));
     const manifestName = (partition: string, sequence: number, sha256 = "") =>
-      split(manifestObjectName(clusterId, { partition, bornSegment: 1, sequence, sha256 }));
+      split(manifestObjectName(clusterId, { partition, topicEpoch: 1, sequence, sha256 }));
     const { lengthBytes } = content, slice = content.slice.bind(content);
     const segmentFiles = segments.map((segment) => ({
       name: segmentName("any", segment)[1],

@@ -8,8 +8,8 @@
  */
 
 import { beginWithSnapshot } from "../../../raft/mod.ts";
-import { encodeManifest } from "../../../server/bucket/mod.ts";
-import { foundCluster, IdentityFile, newIdentity } from "../../../server/membership/identity.ts";
+import { encodeManifest } from "../../../server/features/backup/mod.ts";
+import { bootstrapCluster, IdentityFile, newIdentity } from "../../../server/cluster/membership/identity.ts";
 import {
   encodeSnapshot,
   foldedRange,
@@ -137,7 +137,7 @@ export async function writeAgedNode(
   options: Omit<AgedOptions, "clusterId" | "wallMs">,
 ): Promise<Aged & { clusterId: string; snapshotBytes: number }> {
   const { clock, disk, random } = world, identity = newIdentity(1, random);
-  foundCluster(identity, random);
+  bootstrapCluster(identity, random);
   await new IdentityFile(disk, identity).save();
   const clusterId = identity.clusterId!;
   const aged = agedMetadata({ ...options, clusterId, wallMs: Math.round(clock.wallMs()) });

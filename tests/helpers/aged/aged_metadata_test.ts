@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { bucketReadsOf, parseSegmentObjectName } from "../../../server/bucket/mod.ts";
-import { mustBeValidState } from "../../../server/bucket/moment_checks.ts";
-import { listEntries, listUnfolded } from "../../../server/bucket/segment_listing.ts";
+import { bucketReadsOf, parseSegmentObjectName } from "../../../server/features/backup/mod.ts";
+import { mustBeValidState } from "../../../server/features/backup/restore_point_checks.ts";
+import { listEntries, listUnfolded } from "../../../server/features/backup/segment_listing.ts";
 import { isFolded, segmentAt, totalSegmentsOf } from "../../../server/metadata/mod.ts";
 import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
 import { listObjects } from "../../../world/mod.ts";

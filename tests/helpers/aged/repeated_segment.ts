@@ -4,9 +4,9 @@
  * @module
  */
 
-import { DataObjectWriter } from "../../../server/bucket/mod.ts";
+import { DataObjectWriter } from "../../../server/features/backup/mod.ts";
 import { type Crc32c, RECORD_HEADER_BYTES, RecordBatchBuilder } from "../../../storage/mod.ts";
-import { keyedBatch } from "../messages/mod.ts";
+import { keyedBatch } from "../records/mod.ts";
 
 /** Only all batches of a block together reach its size. */
 const BLOCK = { batches: 4, messages: 256, valueBytes: 1024 } as const;
@@ -36,7 +36,7 @@ export class RepeatedSegment {
     const { bytes, count, entryCount } = records;
     this.count = mib * entryCount;
     this.payloadBytes = mib * (bytes.length - batches * RECORD_HEADER_BYTES);
-    const id = { partition: "", bornSegment: 0, segment: 0, baseOffset: 0, generation: 0 };
+    const id = { partition: "", topicEpoch: 0, segment: 0, baseOffset: 0, generation: 0 };
     const header = { ...id, count: this.count, length: this.count, timestampMsMax: wallMs };
     const writer = new DataObjectWriter(header, crc32c);
     for (let at = 0; at < this.count; at += count) {

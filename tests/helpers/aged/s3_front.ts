@@ -26,7 +26,7 @@ export function serveAsS3(store: ObjectStore): S3Front {
     const name = decodeURIComponent(pathname).slice("/backups/".length);
     const asked = { name, query, request, body: await request.bytes() };
     try {
-      if (name === "") return await answerForBucket(store, { ...asked, dates });
+      if (name === "") return await responseForBucket(store, { ...asked, dates });
       if (request.method === "GET" || request.method === "HEAD") return await read(store, asked);
       return await write(store, { ...asked, uploads });
     } catch (error) {
@@ -50,7 +50,7 @@ interface Asked {
   readonly body: Uint8Array;
 }
 
-async function answerForBucket(
+async function responseForBucket(
   store: ObjectStore,
   { body, dates, query, request }: Asked & { dates: Map<number, string> },
 ): Promise<Response> {

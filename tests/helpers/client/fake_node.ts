@@ -118,7 +118,7 @@ export class FakeNode {
       if (count === null) return;
       reader.filled(count);
       if (this.behaviour === "tls") return await connection.write(TLS_ALERT);
-      if (isHttpRequest(reader.bytes)) return await this.#answerHttp(connection, reader.bytes);
+      if (isHttpRequest(reader.bytes)) return await this.#respondHttp(connection, reader.bytes);
       const writer = new ResponseWriter();
       let requests = 0;
       while (reader.next() === "frame") {
@@ -145,7 +145,7 @@ export class FakeNode {
   }
 
   /** It doesn't read the body, so the connection serves one request. */
-  async #answerHttp(connection: Connection, head: Uint8Array): Promise<void> {
+  async #respondHttp(connection: Connection, head: Uint8Array): Promise<void> {
     const [, request] = /^(\w+ [^ ?]+)/.exec(text(head))!;
     const isProbe = request === "GET /live";
     if (!isProbe) this.requests.push(request!);

@@ -27,15 +27,15 @@ import {
   UnknownLeaderEpochError,
   UnknownTopicError,
 } from "../../../server/common/mod.ts";
-import { assignBatch, decodeBatchHeader } from "../../../server/messages/mod.ts";
-import { ANSWERED, type EndQuestion } from "../../../server/replication/mod.ts";
+import { assignBatch, decodeBatchHeader } from "../../../server/records/mod.ts";
+import { ANSWERED, type LeadershipCheck } from "../../../server/replication/mod.ts";
 import { parsePartitionName, TOPIC_SETTINGS } from "../../../server/metadata/mod.ts";
 import type {
   EpochEnd,
   FetchSpec,
-  FoundEntries,
-  Growth,
-  GrowthWait,
+  FetchedMessages,
+  DataWait,
+  DataWaitTarget,
   TimedOffset,
 } from "../../../server/partitions/mod.ts";
 
@@ -69,7 +69,7 @@ export class MemoryBroker implements Partial<Broker> {
     Object.setPrototypeOf(this.prototype, unavailableBroker("this is not in memory"));
   }
 
-  isAway = false;
+  isNotServing = false;
   readonly #topics: Map<string, Topic> = new Map();
   readonly #waiting: Set<() => void> = new Set();
   readonly #address: { host: string; port: number };
@@ -137,11 +137,11 @@ export class MemoryBroker implements Partial<Broker> {
     return null;
   }
 
-  askForEnds(): EndQuestion {
+  confirmLeadership(): LeadershipCheck {
     return ANSWERED;
   }
 
-  nothingFrom(name: string, offset: number): FoundEntries | null {
+  emptyFetchFrom(name: string, offset: number): FetchedMessages | null {
     const { index, topic } = parsePartitionName(name);
     const partition = this.#topics.get(topic)?.partitions[index];
     if (partition === undefined || offset !== partition.next) return null;
@@ -153,7 +153,7 @@ export class MemoryBroker implements Partial<Broker> {
   async fetch(
     name: string,
     { offset, count, maxBytes }: FetchSpec,
-  ): Promise<FoundEntries> {
+  ): Promise<FetchedMessages> {
     await Promise.resolve();
     const { batches, first, next: end } = this.#partition(name);
     if (offset < first || offset > end) throw new OffsetOutOfRangeError(`${offset}`);
@@ -173,7 +173,7 @@ export class MemoryBroker implements Partial<Broker> {
     };
   }
 
-  growth(waits: readonly GrowthWait[], waitMs: number): Growth {
+  growth(waits: readonly DataWaitTarget[], waitMs: number): DataWait {
     assert(waits.length > 0, "a wait for no partition never ends");
     let end = () => {};
     const done = new Promise<void>((resolve) => {

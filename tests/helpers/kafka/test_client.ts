@@ -8,16 +8,16 @@ import { crc32cByTables } from "../../../storage/mod.ts";
 import type { Connection } from "../../../world/mod.ts";
 import { RealClock } from "../../../world/real/mod.ts";
 import { connectedEnds } from "../world/mod.ts";
-import type { Access } from "../../../server/users/mod.ts";
+import type { Access } from "../../../server/auth/mod.ts";
 import {
   BufferBudget,
   ClientConnection,
   type SessionBudgets,
-} from "../../../server/sessions/mod.ts";
-import { testAccess, testBudgets, testGuard } from "../sessions/mod.ts";
+} from "../../../server/protocols/mod.ts";
+import { testAccess, testBudgets, testGuard } from "../protocols/mod.ts";
 import type { Broker } from "../../../server/broker/mod.ts";
-import { KafkaConnection } from "../../../server/sessions/kafka/client/mod.ts";
-import { KafkaSession } from "../../../server/sessions/kafka/kafka_session.ts";
+import { KafkaConnection } from "../../../server/protocols/kafka/client/mod.ts";
+import { KafkaSession } from "../../../server/protocols/kafka/kafka_session.ts";
 
 /** Sends requests to a session of its own, and reads the responses. */
 export class TestClient extends KafkaConnection {

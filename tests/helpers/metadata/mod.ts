@@ -61,7 +61,7 @@ export function sealing(
     hasQueues: false,
     listsFrom: null,
     extraBytes: 0,
-    undecidedFrom: null,
+    firstUnstableOffset: null,
     abortedFrom: null,
     ...fields,
   };

@@ -119,7 +119,7 @@ export class Scenario {
         for (let i = Number(args[1] ?? 1); i > 0; i--) this.#on(first, (core) => core.tick());
         return;
       case "forget":
-        return this.#on(first, (core) => void core.forgetLeader(Number(args[1])));
+        return this.#on(first, (core) => void core.clearLeader(Number(args[1])));
       case "campaign":
         return this.#on(first, (core) => core.campaign());
       case "propose":

@@ -21,7 +21,7 @@ import { MetadataState, parsePartitionName } from "../../../server/metadata/mod.
 import {
   Fences,
   Replicas,
-  type ReplicateAnswer,
+  type ReplicateResponse,
   type StreamedBatch,
 } from "../../../server/replication/follower/mod.ts";
 import { creation, registration, sealing } from "../metadata/mod.ts";
@@ -90,14 +90,14 @@ export class Holder {
     if (isReady) this.replicas.start();
   }
 
-  append(position: number, ...entries: string[]): Promise<ReplicateAnswer> {
+  append(position: number, ...entries: string[]): Promise<ReplicateResponse> {
     return this.stream(LEADER, target, placed(position, ...entries));
   }
 
   /** The answer to a message of any node. */
-  stream(from: number, to: typeof target, streamed: StreamedBatch): Promise<ReplicateAnswer> {
+  stream(from: number, to: typeof target, streamed: StreamedBatch): Promise<ReplicateResponse> {
     const key = { ...parsePartitionName(to.partition), segment: to.segment };
-    return new Promise((onAnswer) => this.replicas.append(from, key, streamed, { onAnswer }));
+    return new Promise((onResponse) => this.replicas.append(from, key, streamed, { onResponse }));
   }
 }
 

@@ -48,14 +48,14 @@ export async function openWriter(
   const { clock, drive, store } = await simulatedStore();
   const abandoned: string[] = [];
   const refused: number[] = [];
-  let isFullEverywhere = false;
+  let isClusterDiskFull = false;
   const log = store.create("segment/t/1");
   const context = {
     nodeId: 1,
     onReadable: () => {},
     store,
     leases: { isValid: true } as Leases,
-    endQuestions: { ask: () => ANSWERED },
+    leadershipChecks: { ask: () => ANSWERED },
     coarseClock: clock,
     meter: fake<AppendMeter>({ add: () => {} }),
     room: {
@@ -66,9 +66,9 @@ export async function openWriter(
         refused.push(lengthBytes);
         return Promise.resolve();
       },
-      refusedElsewhere: () => {},
+      rejectedByReplicas: () => {},
     },
-    isFullEverywhere: () => isFullEverywhere,
+    isClusterDiskFull: () => isClusterDiskFull,
   };
   const open = (control: Control) =>
     new SegmentWriter(context, {
@@ -93,13 +93,13 @@ export async function openWriter(
     resume: async () => open(await lastControlOf(log) ?? NO_CONTROL),
     abandoned,
     refused,
-    setFullEverywhere: (isFull: boolean) => isFullEverywhere = isFull,
+    setFullEverywhere: (isFull: boolean) => isClusterDiskFull = isFull,
   };
 }
 
 /** Calls the writer as `BatchAppender` does, for records of any kind. Resolves with the first offset. */
 export async function appendTo(writer: SegmentWriter, records: RecordBatch): Promise<number> {
   for (let wait = writer.mustWait(); wait !== null; wait = writer.mustWait()) await wait;
-  writer.mustHaveRoomFor(records.bytes.length);
+  writer.mustHaveCapacityFor(records.bytes.length);
   return await new Promise((resolve, reject) => writer.appendWhole({ resolve, reject }, records));
 }

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { refusalOf, RemoteError } from "../../../server/common/mod.ts";
+import { rejectionOf, RemoteError } from "../../../server/common/mod.ts";
 import {
   type Endpoints,
   type Peers,
@@ -29,7 +29,7 @@ export function loopbackPeers(endpointsOf: (node: number) => Endpoints): Pick<Pe
       try {
         return await endpoint.dispatch(body, CALLER) as Uint8Array;
       } catch (error) {
-        const { code, detail, message } = refusalOf(error);
+        const { code, detail, message } = rejectionOf(error);
         throw new RemoteError(code, message, detail);
       }
     },

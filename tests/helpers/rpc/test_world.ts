@@ -105,7 +105,7 @@ export interface TestNode {
   server: RpcServer;
   peers: Peers;
   failures: unknown[];
-  /** The calls of the `WrongPasswordGuard`. */
+  /** The calls of the `LoginThrottleGuard`. */
   wrongPasswords: string[];
   close(): void;
 }
@@ -160,7 +160,7 @@ export async function startNode(
     ...shared,
     address,
     handler: options.handler ?? ((_from, _method, body) => body.slice()),
-    onHeard: (id, address) => peers.onHeard(id, address),
+    onContact: (id, address) => peers.onContact(id, address),
     onHandlerFailed: (error) => failures.push(error),
   });
   identity.raftAddress = server.address;

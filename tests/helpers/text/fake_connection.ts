@@ -22,7 +22,7 @@ export class FakeConnection implements Connection {
   /** Whether it can do without promises. */
   isDirect = false;
   /** So many bytes of a response are taken at once, without a promise. */
-  roomBytes = Infinity;
+  headroomBytes = Infinity;
   readonly #reader = new FrameReader();
   readonly responses: string[] = [];
   writes = 0;
@@ -93,7 +93,7 @@ export class FakeConnection implements Connection {
       receive: (into, onReceived) => this.read(into).then(onReceived, () => onReceived(null)),
       send: (bytes) => {
         if (this.#isClosed || this.#isWriting) return 0;
-        const taken = bytes.subarray(0, this.roomBytes);
+        const taken = bytes.subarray(0, this.headroomBytes);
         this.#keep(taken);
         return taken.length;
       },

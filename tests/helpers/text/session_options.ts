@@ -7,10 +7,10 @@
 import { TopicNames } from "../../../client/wire/mod.ts";
 import type { Clock } from "../../../world/mod.ts";
 import type { Broker } from "../../../server/broker/mod.ts";
-import type { AcceptedClient, SessionBudgets } from "../../../server/sessions/mod.ts";
-import { testAccess, testBudgets, testGuard } from "../sessions/mod.ts";
-import type { ClientSession } from "../../../server/sessions/text/client_session.ts";
-import { PutParser } from "../../../server/sessions/text/put_parser.ts";
+import type { AcceptedClient, SessionBudgets } from "../../../server/protocols/mod.ts";
+import { testAccess, testBudgets, testGuard } from "../protocols/mod.ts";
+import type { ClientSession } from "../../../server/protocols/text/client_session.ts";
+import { PutParser } from "../../../server/protocols/text/put_parser.ts";
 
 /** Options with budgets of their own (`testBudgets`). */
 export function sessionOptions(

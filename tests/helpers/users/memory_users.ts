@@ -7,10 +7,10 @@
 import { silentLogger } from "../../../world/mod.ts";
 import { RealClock, RealRandom } from "../../../world/real/mod.ts";
 import type { Broker } from "../../../server/broker/mod.ts";
-import { Passwords, RefusedError, WrongPasswords } from "../../../server/common/mod.ts";
+import { Passwords, RejectedError, LoginThrottle } from "../../../server/common/mod.ts";
 import { type Change, MetadataState } from "../../../server/metadata/mod.ts";
 import { UserAdmin } from "../../../server/broker/mod.ts";
-import { AccessControl } from "../../../server/users/mod.ts";
+import { AccessControl } from "../../../server/auth/mod.ts";
 
 /** The administration of users, and the logins that follow from it. */
 export function memoryUsers(
@@ -31,7 +31,7 @@ export function memoryUsers(
         if (isReplyLost) state.apply(command, changes);
         const outcome = state.apply(command, changes);
         for (const change of changes) control.usersChanged(change);
-        return outcome.ok ? Promise.resolve() : Promise.reject(new RefusedError(outcome.reason));
+        return outcome.ok ? Promise.resolve() : Promise.reject(new RejectedError(outcome.reason));
       },
     },
   });
@@ -41,7 +41,7 @@ export function memoryUsers(
     areUsersKnown: () => true,
     mayHaveUsers: () => false,
     passwords: new Passwords(),
-    wrong: new WrongPasswords({ clock, logger: silentLogger, random: new RealRandom() }),
+    wrong: new LoginThrottle({ clock, logger: silentLogger, random: new RealRandom() }),
     random,
   });
   return { users, control };

@@ -99,13 +99,13 @@ export class FaultyVolume {
       const filled = run("fallocate", "--length", `${bytes}`, this.#ballast);
       isTooMuch = await filled.then(() => false, async (error) => {
         if (!/No space left/.test(String(error))) throw error;
-        await this.makeRoom();
+        await this.freeCapacity();
         return true;
       });
     }
   }
 
-  async makeRoom(): Promise<void> {
+  async freeCapacity(): Promise<void> {
     await Deno.remove(this.#ballast).catch(() => {}); // there is none
   }
 

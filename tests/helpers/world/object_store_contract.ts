@@ -67,7 +67,7 @@ export async function checkObjectStore(
   };
 
   await t.step("reads what was written: all of it, a range, the end", async () => {
-    const name = "a/$cursors~1/x+y=z&%41";
+    const name = "a/$offsets~1/x+y=z&%41";
     await store.put(name, text("0123456789"));
     assert.deepEqual(await read(name), ["0123456789", 10]);
     assert.deepEqual(await read(name, { start: 2, length: 3 }), ["234", 10]);

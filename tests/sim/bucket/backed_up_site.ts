@@ -7,12 +7,12 @@
 
 import { Buffer } from "node:buffer";
 import {
-  listMoments,
-  parseMomentName,
+  listRestorePoints,
+  parseRestorePointName,
   parseSegmentObjectName,
-  readMoment,
-} from "../../../server/bucket/mod.ts";
-import { RestoreError } from "../../../server/restore/mod.ts";
+  readRestorePoint,
+} from "../../../server/features/backup/mod.ts";
+import { RestoreError } from "../../../server/features/backup/restore/mod.ts";
 import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import type { BucketRequest, SimObject } from "../world/mod.ts";
@@ -122,7 +122,7 @@ export class BackedUpSite extends Site {
   }
 
   /** The same for a whole moment whose round begins after now. */
-  awaitMoment(): Promise<void> {
+  awaitRestorePoint(): Promise<void> {
     const sinceMs = this.bucket.nowMs;
     return this.#writeUntil("a whole moment is written", () => this.newestStartMs > sinceMs);
   }
@@ -202,7 +202,7 @@ export class BackedUpSite extends Site {
     { at, sinceMs = 0, use }: RestoreOptions,
     vanished: ReadonlySet<string>,
   ): Promise<boolean> {
-    const offered = await listMoments(site.bucket.store(), this.folder);
+    const offered = await listRestorePoints(site.bucket.store(), this.folder);
     const whole = offered.filter(({ isWhole }) => isWhole);
     if (whole.length === 0) return false;
     const atMs = at?.(offered.map(({ timeMs }) => timeMs)) ??
@@ -216,7 +216,7 @@ export class BackedUpSite extends Site {
     const holes = await site.restore(plan);
     const mayHaveHoles = vanished.size > 0 && sinceMs === 0;
     if (holes > 0 && !mayHaveHoles) site.fail(`${wanted.name} has ${holes} holes`);
-    const isWhole = !moment.partitions.some(({ isSilent }) => isSilent) && !mayHaveHoles;
+    const isWhole = !moment.partitions.some(({ isUnresponsive }) => isUnresponsive) && !mayHaveHoles;
     const seen = await look(site, this.history, { mayHaveHoles });
     // The bucket's clock tells the beginning of its present step.
     const { dateStepMs } = this.bucket, { modifiedMs } = site.bucket.objects.get(wanted.name)!;
@@ -245,9 +245,9 @@ export class BackedUpSite extends Site {
     this.transcript.add(from, `${kind} ${name}`);
     this.changes.push({ name, object, isVanished: false });
     if (object === undefined || name.includes("/probes/")) return;
-    if (parseMomentName(name)?.isWhole) {
+    if (parseRestorePointName(name)?.isWhole) {
       const source = { store: this.bucket.copy().store(), crc32c };
-      readMoment(source, name).then(({ startMs }) => this.newestStartMs = startMs);
+      readRestorePoint(source, name).then(({ startMs }) => this.newestStartMs = startMs);
     }
     if (name.endsWith("/cluster.json") && !this.bucket.hasCreateOnly) return;
     const before = this.#contents.get(name) ?? object.bytes;

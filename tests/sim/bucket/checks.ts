@@ -16,7 +16,7 @@ export interface SeenMessage {
 
 /** What clients find in a partition. */
 export interface SeenPartition {
-  readonly bornSegment: number;
+  readonly topicEpoch: number;
   readonly leaderEpoch: number;
   readonly first: number;
   readonly stable: number;
@@ -84,10 +84,10 @@ function* checkCatalog(history: BucketHistory, { catalog }: Seen, round: Round):
 export function* checkTruth(
   history: BucketHistory,
   name: string,
-  { bornSegment, messages }: SeenPartition,
+  { topicEpoch, messages }: SeenPartition,
   { endMs }: Round,
 ): Iterable<string> {
-  const log = history.logOf(name, bornSegment);
+  const log = history.logOf(name, topicEpoch);
   for (const [offset, { text }] of messages) {
     const sent = log.get(offset), what = `${name} has "${text}" at ${offset}`;
     if (sent?.text !== text) yield `${what}, where "${sent?.text}" was committed`;
@@ -100,9 +100,9 @@ export function* checkTruth(
 function* checkEpoch(
   history: BucketHistory,
   name: string,
-  { bornSegment, leaderEpoch }: SeenPartition,
+  { topicEpoch, leaderEpoch }: SeenPartition,
 ): Iterable<string> {
-  const last = history.truth.livesOf(name).find(({ born }) => born === bornSegment)?.segments.at(
+  const last = history.truth.livesOf(name).find(({ born }) => born === topicEpoch)?.segments.at(
     -1,
   );
   if (leaderEpoch <= (last?.number ?? 0)) {
@@ -126,16 +126,16 @@ function* checkEnds({ cursor, partitions, positions }: Seen): Iterable<string> {
 export function* checkNothingLacks(
   history: BucketHistory,
   name: string,
-  { bornSegment, first, messages, next }: SeenPartition,
+  { topicEpoch, first, messages, next }: SeenPartition,
   round: Round,
 ): Iterable<string> {
   const firstsIn = (catalogs: typeof history.catalogs) =>
-    catalogs.map(({ firstOffsets }) => firstOffsets.get(`${name}~${bornSegment}`));
+    catalogs.map(({ firstOffsets }) => firstOffsets.get(`${name}~${topicEpoch}`));
   const least = firstsIn(catalogsDuring(history, round))[0] ?? 0;
   const most = firstsIn(catalogsDuring(history, { ...round, endMs: round.writtenMs })).at(-1) ??
     Infinity;
   if (first < least || first > most) yield `${name} begins at ${first}, not at ${least} to ${most}`;
-  const log = [...history.logOf(name, bornSegment)].filter(([offset]) => offset >= first);
+  const log = [...history.logOf(name, topicEpoch)].filter(([offset]) => offset >= first);
   const last = Math.max(-1, ...messages.keys());
   for (const [offset, { doneMs, key, text, transaction }] of log) {
     if (messages.has(offset) || (name === TABLE && offset < next)) continue;

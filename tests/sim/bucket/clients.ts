@@ -14,11 +14,11 @@
 
 import type { ClusterBroker } from "../../../server/broker/mod.ts";
 import { errorCodeOf, type NodeConfig } from "../../../server/common/mod.ts";
-import { CURSORS_TOPIC, cursorsSettingsOf } from "../../../server/cursors/mod.ts";
-import { NOBODY } from "../../../server/groups/mod.ts";
-import { type Message, MessageReader } from "../../../server/messages/mod.ts";
+import { INTERNAL_OFFSETS_TOPIC, offsetsTopicSettingsOf } from "../../../server/features/groups/offsets/mod.ts";
+import { NOBODY } from "../../../server/features/groups/mod.ts";
+import { type Message, MessageReader } from "../../../server/records/mod.ts";
 import { partitionName } from "../../../server/metadata/mod.ts";
-import type { Producer } from "../../../server/transactions/mod.ts";
+import type { Producer } from "../../../server/features/transactions/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import type { SeededRandom } from "../world/mod.ts";
 import { type BucketHistory, type Content, type Sent, textOf } from "./history.ts";
@@ -107,13 +107,13 @@ export class Clients {
     const local = hasLocalRetention ? { "local.retention.bytes": "0" } : {};
     const compact = { "cleanup.policy": "compact", "delete.retention.ms": "2000" };
     const attempts = { "share.delivery.count.limit": "1000" };
-    const cursors = cursorsSettingsOf({ maxSegmentBytes: shape.maxSegmentBytes } as NodeConfig);
+    const cursors = offsetsTopicSettingsOf({ maxSegmentBytes: shape.maxSegmentBytes } as NodeConfig);
     await Promise.all([
       register(ORDERS, 1, local),
       register("copies", 2, { "retention.ms": `${DAY_MS}`, ...local }),
       register(TABLE, 1, { ...compact, "min.cleanable.dirty.ratio": "0", ...local }),
       register(BRIEF, 1, this.#briefTopic.settings),
-      "all" in leaders && register(CURSORS_TOPIC, 1, cursors),
+      "all" in leaders && register(INTERNAL_OFFSETS_TOPIC, 1, cursors),
       broker.queues.configure(QUEUE.queue, attempts),
     ]);
     await broker.queues.create(QUEUE, { isShareGroup: false });
@@ -301,7 +301,7 @@ export class Clients {
   /** What has left the disks comes from the bucket, or fails for now. */
   async #readOldOrders(random: SeededRandom): Promise<void> {
     const site = this.#site, history = this.#history;
-    const offset = random.below(1 + history.truth.committedEndOf(ORDERS));
+    const offset = random.below(1 + history.truth.highWatermarkOf(ORDERS));
     const { messages } = await site.call(
       random,
       (broker) =>
@@ -341,7 +341,7 @@ export class Clients {
         name: `t${number}`,
         isPrefix: false,
       } as const;
-      await broker.users.changeRights("ann", { add: [right] });
+      await broker.users.alterAcls("ann", { add: [right] });
     });
   }
 }

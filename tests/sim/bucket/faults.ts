@@ -5,7 +5,7 @@
  * @module
  */
 
-import { parseSegmentObjectName } from "../../../server/bucket/mod.ts";
+import { parseSegmentObjectName } from "../../../server/features/backup/mod.ts";
 import { segmentOf } from "../../../server/metadata/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import type { BucketRequest, Fate, SeededRandom } from "../world/mod.ts";
@@ -18,7 +18,7 @@ const FATES: readonly Fate[] = [
   "lost",
   "cut",
   "slow",
-  "slowAnswer",
+  "slowResponse",
   "late",
   "repeated",
 ];
@@ -42,7 +42,7 @@ export class BucketFaults {
     const wrongMs = () => random.pick([0, 0, HOUR_MS, -HOUR_MS]);
     bucket.latencyMs = { min: 0.5, max: random.pick([2, 10]) };
     // A request may take most of the time that a round may take.
-    bucket.longMs = { min: 50, max: shape.bucketBounds!.roundMsMax! };
+    bucket.longMs = { min: 50, max: shape.bucketBounds!.cycleMsMax! };
     bucket.listLagMs = random.pick([0, 0, 300]);
     bucket.pageObjectsMax = random.pick([7, 1000, 1000]);
     bucket.hasCreateOnly = random.chance(0.7);

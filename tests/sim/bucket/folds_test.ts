@@ -7,9 +7,9 @@
 
 import assert from "node:assert/strict";
 import type { ClusterBroker } from "../../../server/broker/mod.ts";
-import { parseMomentName, parseSegmentObjectName } from "../../../server/bucket/mod.ts";
+import { parseRestorePointName, parseSegmentObjectName } from "../../../server/features/backup/mod.ts";
 import type { BucketBounds } from "../../../server/common/mod.ts";
-import { messagesOf } from "../../../server/messages/mod.ts";
+import { messagesOf } from "../../../server/records/mod.ts";
 import { isFolded, lastNumberOf } from "../../../server/metadata/mod.ts";
 import {
   Backup,
@@ -19,9 +19,9 @@ import {
   readCommitted,
   restore,
   wantedOf,
-} from "../../../server/restore/mod.ts";
+} from "../../../server/features/backup/restore/mod.ts";
 import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
-import { keyedBatch } from "../../helpers/messages/mod.ts";
+import { keyedBatch } from "../../helpers/records/mod.ts";
 import { STEP_MS_MAX } from "../directed_cluster.ts";
 import { openTransaction } from "../open_transaction.ts";
 import { setUp } from "../queues/directed.ts";
@@ -29,7 +29,7 @@ import { SeededRandom } from "../world/mod.ts";
 import { metricValue } from "../../helpers/metric_value.ts";
 
 const EVERY_MS = 200;
-const SWEEPS = { roundMsMax: 400, sweepEveryMs: 500 };
+const SWEEPS = { cycleMsMax: 400, sweepEveryMs: 500 };
 const upTo = (end: number, first = 0) => Array.from({ length: end - first }, (_, at) => first + at);
 const keyOf = ({ key }: { key: Uint8Array | null }) => Number(new TextDecoder().decode(key!));
 
@@ -296,7 +296,7 @@ Deno.test("F3: a restore point keeps its manifest after a later fold has replace
   await fill(2);
   await untilEntries("1-4 5");
   await sweeps();
-  const oldest = await plan(parseMomentName(named("/moments/")[1]!)!.timeMs);
+  const oldest = await plan(parseRestorePointName(named("/moments/")[1]!)!.timeMs);
   assert.deepEqual(await clock.settle(findMissing(oldest)), []);
   await wait(8000);
   assert.ok(!named("/manifests/").includes(older!));

@@ -5,15 +5,15 @@
  * @module
  */
 
-import { BatchWriter, type Message, messagesOf } from "../../../server/messages/mod.ts";
-import type { BatchProducer } from "../../../server/messages/mod.ts";
+import { BatchWriter, type Message, messagesOf } from "../../../server/records/mod.ts";
+import type { BatchProducer } from "../../../server/records/mod.ts";
 import {
   type Command,
-  firstOffsetOf,
+  logStartOffsetOf,
   isInternal,
   type MetadataState,
 } from "../../../server/metadata/mod.ts";
-import { DELIVER_AFTER } from "../../../server/queues/mod.ts";
+import { DELIVER_AFTER } from "../../../server/features/queues/mod.ts";
 import type { TraceEvent } from "../../../server/replication/segment/mod.ts";
 import { crc32cByTables } from "../../../storage/mod.ts";
 import type { AppendEvent } from "../../conformance/transactions/checker.ts";
@@ -59,7 +59,7 @@ export interface Catalog {
   readonly sinceMs: number;
   /** See {@link catalogOf}. */
   readonly text: string;
-  /** By `name~bornSegment`. */
+  /** By `name~topicEpoch`. */
   readonly firstOffsets: ReadonlyMap<string, number>;
 }
 
@@ -131,8 +131,8 @@ export class BucketHistory {
     const { state } = this.truth;
     const firstOffsets = new Map(
       state.partitions.values().map((each) => [
-        `${each.name}~${each.bornSegment}`,
-        firstOffsetOf(each),
+        `${each.name}~${each.topicEpoch}`,
+        logStartOffsetOf(each),
       ]),
     );
     this.catalogs.push({ sinceMs: this.#nowMs(), text: catalogOf(state), firstOffsets });
@@ -160,8 +160,8 @@ export class BucketHistory {
   }
 
   /** The committed messages of a partition by their offsets, also those of aborted transactions. */
-  logOf(partition: string, bornSegment: number): Map<number, Sent> {
-    const life = this.truth.livesOf(partition).find(({ born }) => born === bornSegment);
+  logOf(partition: string, topicEpoch: number): Map<number, Sent> {
+    const life = this.truth.livesOf(partition).find(({ born }) => born === topicEpoch);
     const all = new Map<number, Sent>();
     life?.segments.forEach(({ baseOffset, committed, number }, at) => {
       const end = life.segments[at + 1]?.baseOffset ?? baseOffset + committed.entries;
@@ -183,8 +183,8 @@ export function textOf({ headers, key, timestampMs, value }: Message): string {
 export function catalogOf({ queues, topics, users }: MetadataState): string {
   return JSON.stringify([
     [...topics.values()].filter(({ name }) => !isInternal(name))
-      .map(({ bornSegment, name, partitions, replicationFactor, settings }) => [
-        `${name}~${bornSegment}`,
+      .map(({ topicEpoch, name, partitions, replicationFactor, settings }) => [
+        `${name}~${topicEpoch}`,
         `${partitions.length}x${replicationFactor}`,
         Object.entries(settings).sort().join(" "),
       ]).sort(),

@@ -47,7 +47,7 @@ async function readPartition(
   partition: PartitionInfo,
   { history, mayHaveHoles }: { history: BucketHistory; mayHaveHoles: boolean },
 ): Promise<SeenPartition> {
-  const { bornSegment, name, segments } = partition, { random } = site;
+  const { topicEpoch, name, segments } = partition, { random } = site;
   const offsets = await site.insist(random, (broker) => broker.offsets(name));
   const messages = new Map<number, SeenMessage>();
   for (let offset = offsets.first; offset < offsets.stable;) {
@@ -70,7 +70,7 @@ async function readPartition(
     if (found.next === offset) await sleep(site.clock, PAUSE_MS);
     offset = found.next;
   }
-  return { ...offsets, bornSegment, leaderEpoch: openSegmentOf(partition).number, messages };
+  return { ...offsets, topicEpoch, leaderEpoch: openSegmentOf(partition).number, messages };
 }
 
 /** Takes all that the queue gives out. */

@@ -11,7 +11,7 @@
  */
 
 import { onBrokenInvariant } from "../../../world/mod.ts";
-import { isFolded, isReleased } from "../../../server/metadata/mod.ts";
+import { isFolded, isOffloaded } from "../../../server/metadata/mod.ts";
 import { Nemesis } from "../nemesis.ts";
 import { Operator } from "../operator.ts";
 import { findPartialReplica } from "../replicas_checker.ts";
@@ -100,7 +100,7 @@ async function stopClients(site: BackedUpSite): Promise<void> {
 async function catchUp(site: BackedUpSite): Promise<number> {
   const { bucket, clients, clock, shape } = site;
   await site.awaitUploadedAgain();
-  await site.awaitMoment();
+  await site.awaitRestorePoint();
   // The last one has no moment yet. A backup that takes the cluster for idle would never write one.
   await site.settle("the last order", clients.order(site.random.fork("last")));
   const sinceMs = clock.nowMs() + 1;
@@ -160,15 +160,15 @@ function reachedBy(site: BackedUpSite, aging: Aging | null): Record<string, numb
   );
   return {
     moments: count("/moments/", true),
-    partialMoments: count("-partial", true),
+    partialRestorePoints: count("-partial", true),
     sweeps: count("/sweeps/", true),
-    sweptMoments: count("/moments/", false),
+    sweptRestorePoints: count("/moments/", false),
     sweptSegments: count("/segments/", false),
     manifests: count("/manifests/", true),
     sweptManifests: count("/manifests/", false),
     folded: segments.filter(isFolded).length,
     sweptTails: count("/tail/", false),
-    released: segments.filter(isReleased).length,
+    released: segments.filter(isOffloaded).length,
     transactions: new Set(history.sent.map(({ transaction }) => transaction)).size - 1,
     restores: restores.whole,
     partialRestores: restores.partial,

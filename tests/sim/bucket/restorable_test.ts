@@ -6,14 +6,14 @@
  */
 
 import assert from "node:assert/strict";
-import { claimObjectName } from "../../../server/bucket/mod.ts";
-import { reducedTailName } from "../../../server/bucket/names.ts";
+import { claimObjectName } from "../../../server/features/backup/mod.ts";
+import { reducedTailName } from "../../../server/features/backup/names.ts";
 import type { BucketBounds } from "../../../server/common/mod.ts";
-import { messagesOf } from "../../../server/messages/mod.ts";
-import { CLAIMS_MAX, isReleased } from "../../../server/metadata/mod.ts";
-import { Backup, planRestore, readCommitted, wantedOf } from "../../../server/restore/mod.ts";
+import { messagesOf } from "../../../server/records/mod.ts";
+import { CLAIMS_MAX, isOffloaded } from "../../../server/metadata/mod.ts";
+import { Backup, planRestore, readCommitted, wantedOf } from "../../../server/features/backup/restore/mod.ts";
 import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
-import { keyedBatch } from "../../helpers/messages/mod.ts";
+import { keyedBatch } from "../../helpers/records/mod.ts";
 import { forgedSegment } from "../../helpers/world/forged_objects.ts";
 import { SeededRandom } from "../world/mod.ts";
 import { drawBucketShape } from "./shape.ts";
@@ -21,7 +21,7 @@ import { BrokenPromiseError, Site } from "./site.ts";
 
 const EVERY_MS = 300;
 const NEVER_MS = 1e9;
-const SWEEPS = { roundMsMax: 600, sweepEveryMs: 600 };
+const SWEEPS = { cycleMsMax: 600, sweepEveryMs: 600 };
 
 interface Setting {
   readonly nodes?: number;
@@ -50,7 +50,7 @@ class Cluster extends Site {
         keyBytes: 1e6,
         clockRates: [],
         bucket: { everyMs: EVERY_MS, keepMs: 600 },
-        bucketBounds: { roundMsMax: NEVER_MS, sweepEveryMs: NEVER_MS, ...bounds },
+        bucketBounds: { cycleMsMax: NEVER_MS, sweepEveryMs: NEVER_MS, ...bounds },
       },
       ...cloneOf && { cloneOf },
     });
@@ -78,7 +78,7 @@ class Cluster extends Site {
   /** Waits for a cycle that began after the call. */
   backedUp(): Promise<void> {
     const sinceMs = this.clock.nowMs();
-    return this.until("a backup", () => this.backup.behindMs < this.clock.nowMs() - sinceMs - 10);
+    return this.until("a backup", () => this.backup.backupLagMs < this.clock.nowMs() - sinceMs - 10);
   }
 
   /** Waits for a verification that began after the call, and has found no damage. */
@@ -299,7 +299,7 @@ test("Rule 12: a cluster with a conflict offloads nothing", { bounds: SWEEPS }, 
   await site.wait(10 * EVERY_MS);
   resolve(undefined);
   await site.until("the objects are deleted", () => site.names("segments/t~").length === 0);
-  assert.deepEqual(site.metadata.partitions.get("t")!.segments.filter(isReleased), []);
+  assert.deepEqual(site.metadata.partitions.get("t")!.segments.filter(isOffloaded), []);
   await site.moveBackup();
   await site.verified();
   assert.deepEqual(await site.dump(), site.values);
@@ -332,7 +332,7 @@ test("Rule 12: after a move, a clone doesn't sweep the offloaded segments of the
 }, async (site) => {
   const segments = () => site.metadata.partitions.get("t")!.segments;
   await site.write("real", 10);
-  await site.until("segments are offloaded", () => segments().filter(isReleased).length >= 2);
+  await site.until("segments are offloaded", () => segments().filter(isOffloaded).length >= 2);
   await site.backedUp();
   const old = site.backup.folder;
   // The clone knows all claims on the old folder.
@@ -432,7 +432,7 @@ test("Rule 13: a damaged offloaded segment fails check across a restart, until i
   await site.write("real", 8);
   await site.until(
     "it is offloaded",
-    () => site.metadata.partitions.get("t")!.segments.some(isReleased),
+    () => site.metadata.partitions.get("t")!.segments.some(isOffloaded),
   );
   const name = site.names("segments/")[0]!, good = site.bucket.objects.get(name)!;
   site.flipBit(name);
@@ -462,7 +462,7 @@ test("Rule 13: a repair doesn't accept the store's checksum for a damaged segmen
   await site.write("real", 12);
   await site.until(
     "it is offloaded",
-    () => isReleased(site.metadata.partitions.get("t")!.segments[0]!),
+    () => isOffloaded(site.metadata.partitions.get("t")!.segments[0]!),
   );
   assert.deepEqual(site.bucket.objects.get(name)!.bytes, good.bytes);
   await site.verified();
@@ -505,7 +505,7 @@ test("Verification: its cost per cycle doesn't grow with the backup", {}, async 
 });
 
 test("A full bucket is swept, and the backup goes on", {
-  bounds: { roundMsMax: 600, sweepEveryMs: 48_000 },
+  bounds: { cycleMsMax: 600, sweepEveryMs: 48_000 },
 }, async (site) => {
   const [old] = site.names("segments/t~");
   await site.settle("a deletion", site.broker.deleteTopic("t"));

@@ -11,7 +11,7 @@ import {
   planRestore,
   restore,
   type RestorePlan,
-} from "../../../server/restore/mod.ts";
+} from "../../../server/features/backup/restore/mod.ts";
 import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import type { SimObject } from "../world/mod.ts";

@@ -8,10 +8,10 @@
  */
 
 import assert from "node:assert/strict";
-import { parseMomentName, parseSegmentObjectName } from "../../../server/bucket/mod.ts";
+import { parseRestorePointName, parseSegmentObjectName } from "../../../server/features/backup/mod.ts";
 import type { BucketBounds } from "../../../server/common/mod.ts";
-import { CURSORS_TOPIC } from "../../../server/cursors/mod.ts";
-import { isReleased } from "../../../server/metadata/mod.ts";
+import { INTERNAL_OFFSETS_TOPIC } from "../../../server/features/groups/offsets/mod.ts";
+import { isOffloaded } from "../../../server/metadata/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { SeededRandom } from "../world/mod.ts";
 import { BackedUpSite, type RestoreOptions } from "./backed_up_site.ts";
@@ -23,7 +23,7 @@ import { BrokenPromiseError } from "./site.ts";
 
 const EVERY_MS = 300;
 const NEVER_MS = 1e9;
-const SWEEPS = { roundMsMax: 600, sweepEveryMs: 600 };
+const SWEEPS = { cycleMsMax: 600, sweepEveryMs: 600 };
 
 interface Setting extends Partial<Topics> {
   readonly bounds?: Partial<BucketBounds>;
@@ -42,7 +42,7 @@ class Play extends BackedUpSite {
         ...drawBucketShape(random.fork("shape"), "briefBucket"),
         ...{ maxSegmentEntries: 8, clockRates: [], keyBytes: 1e6, raftSnapshotEntries: 10_000 },
         bucket: { everyMs: EVERY_MS, keepMs: 600 },
-        bucketBounds: { roundMsMax: NEVER_MS, sweepEveryMs: NEVER_MS, blockBytes: 300, ...bounds },
+        bucketBounds: { cycleMsMax: NEVER_MS, sweepEveryMs: NEVER_MS, blockBytes: 300, ...bounds },
       },
     });
     this.clients.isCalm = true;
@@ -69,7 +69,7 @@ class Play extends BackedUpSite {
 
   /** In the next round, the planner waits before each step for `work`. Resolves when its moment is written. */
   async slowRound(work: (step: number) => Promise<unknown>): Promise<void> {
-    await this.awaitMoment();
+    await this.awaitRestorePoint();
     // It tells the nodes when a round begins.
     let step: number | null = null;
     this.onStep = ({ kind }) => {
@@ -86,7 +86,7 @@ class Play extends BackedUpSite {
 
   /** Restores each moment that the bucket has now. */
   async restoreEach(options: RestoreOptions = {}): Promise<void> {
-    const times = this.bucket.names().flatMap((name) => parseMomentName(name)?.timeMs ?? []);
+    const times = this.bucket.names().flatMap((name) => parseRestorePointName(name)?.timeMs ?? []);
     for (const timeMs of times) assert.ok(await this.restore({ ...options, at: () => timeMs }));
   }
 
@@ -115,7 +115,7 @@ function test(name: string, setting: Setting, play: (site: Play) => Promise<void
 
 test("Rule 1: a recovery waits for a second replica, whatever the bucket has", {}, async (site) => {
   await site.order(1);
-  await site.awaitMoment();
+  await site.awaitRestorePoint();
   site.bucket.intercept = ({ kind }) => kind === "put" ? "refused" : undefined;
   site.onMessage = (method, _, to) => method !== (to.nodeId === 1 ? "replicate" : "fence");
   await site.order(1);
@@ -128,7 +128,7 @@ test("Rule 1: a recovery waits for a second replica, whatever the bucket has", {
 
 test("Rule 2: what only the leader has is in no moment", {}, async (site) => {
   const append = (writer: string) => site.clients.append(OUTPUTS, [{ writer }], site.own);
-  await site.awaitMoment();
+  await site.awaitRestorePoint();
   site.onMessage = (method) => method !== "replicate";
   append("lost").catch(() => {});
   await site.wait(2 * EVERY_MS);
@@ -144,7 +144,7 @@ for (const fate of ["refused", "cut"] as const) {
     {},
     async (site) => {
       await site.order(1);
-      await site.awaitMoment();
+      await site.awaitRestorePoint();
       site.bucket.intercept = ({ kind, name }) =>
         kind === "put" && name.includes("/tail/") ? fate : undefined;
       await site.order(1);
@@ -152,7 +152,7 @@ for (const fate of ["refused", "cut"] as const) {
       await site.restore();
       site.bucket.intercept = () => undefined;
       await site.order(1);
-      await site.awaitMoment();
+      await site.awaitRestorePoint();
       await site.restoreEach();
     },
   );
@@ -166,7 +166,7 @@ test("Rule 4: a segment whose object has expired stays on the disks", {}, async 
     "a change",
     site.broker.changeSettings(ORDERS, { "local.retention.bytes": "0" }),
   );
-  await site.until("it is released", () => isReleased(site.segmentsOf(ORDERS)[0]!));
+  await site.until("it is released", () => isOffloaded(site.segmentsOf(ORDERS)[0]!));
   await site.checkOwnMessages();
 });
 
@@ -178,7 +178,7 @@ test(
     await site.times(1, (random) => site.clients.work(random));
     const plain = Array(8).fill({ writer: "order" });
     await site.times(4, (random) => site.clients.append(ORDERS, plain, random));
-    await site.until("some are released", () => site.segmentsOf(ORDERS).some(isReleased));
+    await site.until("some are released", () => site.segmentsOf(ORDERS).some(isOffloaded));
     await site.wait(4 * EVERY_MS);
     site.bucket.intercept = () => "refused";
     site.machines[1]!.kill();
@@ -211,14 +211,14 @@ test("Rule 7 and M6: a sweep leaves what any moment needs", {
   await site.wait(1500);
   await site.order(14);
   await site.times(8, (random) => site.clients.writeBrief(random));
-  await site.awaitMoment();
+  await site.awaitRestorePoint();
   await site.awaitObject("/sweeps/");
   // These pieces never get an object of their segment.
   site.bucket.intercept = ({ kind, name }) =>
     kind === "put" && name.includes(`/segments/${TABLE}~`) && name.endsWith("-0")
       ? "refused"
       : undefined;
-  await site.awaitMoment();
+  await site.awaitRestorePoint();
   await site.times(8, (random) => site.clients.writeKeys(random));
   await site.settle("a deletion", site.broker.deleteTopic(BRIEF));
   await site.awaitObject("/sweeps/");
@@ -246,7 +246,7 @@ test(
   {},
   async (site) => {
     await site.times(2, () => site.process());
-    await site.awaitMoment();
+    await site.awaitRestorePoint();
     const changes = site.changes.length;
     await site.times(10, () => site.process());
     await site.restore({
@@ -269,7 +269,7 @@ test("Rule 9: a compacted log is uploaded, though the one before it was", {}, as
   await site.until("it is stored", () => site.segmentsOf(TABLE)[0]!.stored !== null);
   assert.equal(site.segmentsOf(TABLE)[0]!.generation, 0);
   await site.until("it is compacted", () => site.segmentsOf(TABLE)[0]!.generation > 0);
-  await site.awaitMoment();
+  await site.awaitRestorePoint();
   await site.restore();
 });
 
@@ -278,10 +278,10 @@ test("Rule 10: a position comes back inside a partition that was silent", {
   leaders: { all: 1, [ORDERS]: 2 },
 }, async (site) => {
   await site.times(1, () => site.process());
-  await site.awaitMoment();
+  await site.awaitRestorePoint();
   site.onStep = ({ to }) => to === 2 ? Promise.reject(new Error("no answer")) : undefined;
   await site.times(1, () => site.process());
-  const { timeMs } = parseMomentName(await site.awaitObject("-partial"))!;
+  const { timeMs } = parseRestorePointName(await site.awaitObject("-partial"))!;
   await site.restore({ at: () => timeMs });
   assert.equal(site.restores.partial, 1);
 });
@@ -298,7 +298,7 @@ test("M1: a queue is older than what its workers have written", {
   // In step 3, node 1 has answered for the outputs when node 2 is asked for the queue.
   const work = () => site.clients.order(site.own).then(() => site.clients.work(site.own));
   site.onStep = ({ kind }) => kind === "ends" ? work() : undefined;
-  await site.awaitMoment();
+  await site.awaitRestorePoint();
   assert.ok(site.history.finishedMs.size > 0);
   await site.restore();
 });
@@ -307,7 +307,7 @@ test(
   "M2: a leader that was deposed gives no answer for a moment",
   { leaders: { all: 1 } },
   async (site) => {
-    await site.awaitMoment();
+    await site.awaitRestorePoint();
     const { promise: resumed, resolve: resume } = Promise.withResolvers<undefined>();
     let isHeld = false;
     site.bucket.intercept = ({ from, kind }) => {
@@ -340,7 +340,7 @@ test(
 );
 
 test("M3: a commit after step 2 has reached only one of its partitions", {
-  leaders: { all: 2, [CURSORS_TOPIC]: 1, [OUTPUTS]: 1 },
+  leaders: { all: 2, [INTERNAL_OFFSETS_TOPIC]: 1, [OUTPUTS]: 1 },
 }, async (site) => {
   await site.order(1);
   await site.slowRound(async (step) => {
@@ -353,7 +353,7 @@ test("M3: a commit after step 2 has reached only one of its partitions", {
 });
 
 test("M3: what is open is ended as the coordinator has decided", {
-  leaders: { all: 2, [CURSORS_TOPIC]: 1 },
+  leaders: { all: 2, [INTERNAL_OFFSETS_TOPIC]: 1 },
 }, async (site) => {
   await site.order(1);
   await site.times(1, (random) => site.clients.copy(JOBS[0], random));
@@ -363,7 +363,7 @@ test("M3: what is open is ended as the coordinator has decided", {
   await site.wait(100);
   site.onMessage = (method) => method !== "endTransactions";
   await site.times(1, (random) => site.clients.copy(JOBS[0], random));
-  await site.awaitMoment();
+  await site.awaitRestorePoint();
   await site.restore({ use: (restored, seen) => restored.goOn(site.clients, seen) });
 });
 
@@ -400,14 +400,14 @@ test("M6: compaction replaces a position between step 2 and step 3", {}, async (
   await site.slowRound(async (number) => {
     // Positions are in a sealed segment when the topic of cursors answers.
     if (number === 1) await site.process();
-    while (number === 1 && site.segmentsOf(CURSORS_TOPIC).length === 1) await step();
-    while (number === 3 && site.segmentsOf(CURSORS_TOPIC)[0]!.generation === 0) {
+    while (number === 1 && site.segmentsOf(INTERNAL_OFFSETS_TOPIC).length === 1) await step();
+    while (number === 3 && site.segmentsOf(INTERNAL_OFFSETS_TOPIC)[0]!.generation === 0) {
       await step();
       await sleep(site.clock, 20);
     }
   });
   await site.restore({
-    use: async (restored) => assert.equal((await restored.plan()).lostCursorSegments, 0),
+    use: async (restored) => assert.equal((await restored.plan()).lostOffsetsSegments, 0),
   });
   assert.equal(site.restores.whole, 1);
 });
@@ -424,11 +424,11 @@ test(
 );
 
 test("After a failed moment the next is later, though the clock is not", {}, async (site) => {
-  await site.awaitMoment();
+  await site.awaitRestorePoint();
   site.bucket.dateStepMs = 60_000;
   const timesMs: number[] = [];
   site.bucket.intercept = ({ kind, name }) => {
-    const moment = kind === "put" ? parseMomentName(name) : null;
+    const moment = kind === "put" ? parseRestorePointName(name) : null;
     return moment !== null && timesMs.push(moment.timeMs) === 1 ? "late" : undefined;
   };
   await site.order(1);
@@ -438,7 +438,7 @@ test("After a failed moment the next is later, though the clock is not", {}, asy
 
 test("M8: what comes back after eight days is not deleted for its age", {}, async (site) => {
   await site.times(6, () => site.process());
-  await site.awaitMoment();
+  await site.awaitRestorePoint();
   await site.restore({
     laterMs: 8 * DAY_MS,
     use: async (restored, seen) => {
@@ -470,7 +470,7 @@ test(
     );
     await fill();
     await site.until("all is stored", () => site.segmentsOf(OUTPUTS).at(-2)!.stored !== null);
-    await site.awaitMoment();
+    await site.awaitRestorePoint();
     const { segment } = site.metadata.partitions.get(OUTPUTS)!.aborted[0]!;
     for (const name of site.bucket.names()) {
       if (name.includes("/tail/") || parseSegmentObjectName(name)?.segment === segment) {

@@ -45,7 +45,7 @@ export function drawBucketShape(random: SeededRandom, scenario: BucketScenarioNa
     faults: { ...drawn.faults, blockRaft: 2, ...(nodes > 3 && { replaceNode: 2 }) },
     bucket: { everyMs: random.pick([150, 250]), keepMs: random.pick([400, isBrief ? 600 : 3000]) },
     bucketBounds: {
-      roundMsMax: isBrief ? 400 : random.pick([400, 1500]),
+      cycleMsMax: isBrief ? 400 : random.pick([400, 1500]),
       sweepEveryMs: random.pick([400, isBrief ? 700 : 2000]),
       silentMs: random.pick([500, 60_000]),
       pieceBytes: random.pick([400, MIB]),

@@ -6,7 +6,7 @@
 
 import { Buffer } from "node:buffer";
 import type { ClusterBroker } from "../../../server/broker/mod.ts";
-import type { BackupStatus } from "../../../server/bucket/mod.ts";
+import type { BackupStatus } from "../../../server/features/backup/mod.ts";
 import { withLimit } from "../../../server/common/mod.ts";
 import type { MetadataState } from "../../../server/metadata/mod.ts";
 import type { Node } from "../../../server/mod.ts";
@@ -28,7 +28,7 @@ import {
 
 /** Without faults, a step takes no longer in simulated time. */
 const STEP_MS_MAX = 60_000;
-const ANSWER_MS_MAX = 1500;
+const RESPONSE_MS_MAX = 1500;
 const RETRY_MS = 40;
 const POLL_MS = 100;
 const STEPS_MAX = 5_000_000;
@@ -188,7 +188,7 @@ export class Site {
     const ended = made.catch((error) => {
       if (error instanceof TypeError || error.name === "AssertionError") this.fail(error.stack);
     });
-    if (await withLimit(this.clock, ANSWER_MS_MAX, ended)) return await made;
+    if (await withLimit(this.clock, RESPONSE_MS_MAX, ended)) return await made;
     const isOpen = () => machine.node === node;
     this.#givenUp.add(isOpen);
     ended.then(() => this.#givenUp.delete(isOpen));

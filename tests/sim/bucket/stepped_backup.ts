@@ -5,8 +5,8 @@
  * @module
  */
 
-import { BACKUP_RPC } from "../../../server/bucket/backup_calls.ts";
-import { Backup, type BackupParts } from "../../../server/bucket/mod.ts";
+import { BACKUP_RPC } from "../../../server/features/backup/backup_calls.ts";
+import { Backup, type BackupParts } from "../../../server/features/backup/mod.ts";
 import type { Clock } from "../../../world/mod.ts";
 
 /** What the backup is about to do. */

@@ -7,9 +7,9 @@
 import assert from "node:assert/strict";
 import type { Broker } from "../../../server/broker/mod.ts";
 import { parseSettings } from "../../../server/common/mod.ts";
-import { BatchWriter } from "../../../server/messages/mod.ts";
+import { BatchWriter } from "../../../server/records/mod.ts";
 import { openSegmentOf } from "../../../server/metadata/mod.ts";
-import { type Acknowledgement, DELIVER_AFTER, GROUP_SETTINGS } from "../../../server/queues/mod.ts";
+import { type Acknowledgement, DELIVER_AFTER, GROUP_SETTINGS } from "../../../server/features/queues/mod.ts";
 import { crc32cByTables } from "../../../storage/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { startedCluster } from "../directed_cluster.ts";

@@ -7,9 +7,9 @@
 
 import type { Broker } from "../../../server/broker/mod.ts";
 import { parseSettings, withLimit } from "../../../server/common/mod.ts";
-import { BatchWriter, messagesOf } from "../../../server/messages/mod.ts";
+import { BatchWriter, messagesOf } from "../../../server/records/mod.ts";
 import { parsePartitionName, partitionName } from "../../../server/metadata/mod.ts";
-import { type Acknowledgement, GROUP_SETTINGS, type Taken } from "../../../server/queues/mod.ts";
+import { type Acknowledgement, GROUP_SETTINGS, type Taken } from "../../../server/features/queues/mod.ts";
 import type { TraceEvent } from "../../../server/replication/segment/mod.ts";
 import { crc32cByTables } from "../../../storage/mod.ts";
 import { sleep } from "../../../world/mod.ts";
@@ -27,7 +27,7 @@ const IDLE = { queue: "idle", topic: "passing" };
 const PARTITIONS = 2;
 const WORKERS = 5;
 const ATTEMPTS = 3;
-const ANSWER_MS_MAX = 2500;
+const RESPONSE_MS_MAX = 2500;
 const PAUSE_MS = 100;
 const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder();
@@ -76,7 +76,7 @@ export class QueueLoad {
     await broker.register(IDLE.topic, { partitions: 1, settings: { "retention.entries": "5" } });
     await configure(IDLE.queue, { "errors.deadletterqueue.topic.name": "" });
     await broker.openAppends().append(IDLE.topic, this.#batchOf([0]));
-    await queues.take({ ...wantedOf(IDLE, "first"), waitMs: ANSWER_MS_MAX });
+    await queues.take({ ...wantedOf(IDLE, "first"), waitMs: RESPONSE_MS_MAX });
     const said = { first: 0, end: 1, holder: "first", action: "reject" } as const;
     await queues.acknowledge({ ...IDLE, partition: 0 }, [said], { isAllOrNothing: true });
   }
@@ -101,7 +101,7 @@ export class QueueLoad {
     repeat(
       "operator",
       6 * PAUSE_MS,
-      (random) => this.#call(random, ({ queues }) => queues.sendBack(WORK)),
+      (random) => this.#call(random, ({ queues }) => queues.redriveMessages(WORK)),
     );
     repeat(
       "filler",
@@ -145,7 +145,7 @@ export class QueueLoad {
       }
       return null;
     });
-    return await withLimit(clock, ANSWER_MS_MAX, made) ? await made : null;
+    return await withLimit(clock, RESPONSE_MS_MAX, made) ? await made : null;
   }
 
   /** A message for each time at which it is due; 0: at once. Its value is that time. */

@@ -5,8 +5,8 @@
  */
 
 import assert from "node:assert/strict";
-import { messagesOf } from "../../../server/messages/mod.ts";
-import { STATE_BYTES_KEPT } from "../../../server/metadata/mod.ts";
+import { messagesOf } from "../../../server/records/mod.ts";
+import { STATE_BYTES_RETAINED } from "../../../server/metadata/mod.ts";
 import { logNameOf, targetOf } from "../../../server/replication/mod.ts";
 import type { Shape } from "../shape.ts";
 import { QUEUE, type setUp } from "./directed.ts";
@@ -39,7 +39,7 @@ export async function bloat({ call }: Pick<Cluster, "call">, offset: number): Pr
   const said = [
     { holder: LONG_HOLDER, action: "extend", first: offset, end: offset + 1, ms: 1e7 } as const,
   ];
-  for (let bytes = 0; bytes < STATE_BYTES_KEPT; bytes += 2 * LONG_HOLDER.length) {
+  for (let bytes = 0; bytes < STATE_BYTES_RETAINED; bytes += 2 * LONG_HOLDER.length) {
     assert.deepEqual(await call(({ queues }) => queues.acknowledge(place, said, options)), [true]);
   }
 }

@@ -5,9 +5,9 @@
  */
 
 // Nodes load this on their first HTTP request. Simulated time would pass while it is read from disk.
-import "../../../server/sessions/http/http_server.ts";
+import "../../../server/protocols/http/http_server.ts";
 import { type Clock, type Job, WalrusClient } from "../../../client/mod.ts";
-import type { QueueDetails } from "../../../server/sessions/http/api.ts";
+import type { QueueDetails } from "../../../server/protocols/http/api.ts";
 import { sleep } from "../../../world/mod.ts";
 import { startedCluster } from "../directed_cluster.ts";
 import { CLIENT_PORT } from "../machine.ts";

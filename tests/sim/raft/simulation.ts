@@ -282,7 +282,7 @@ class Simulation implements SimWorld {
     if (this.#quiet || core.leader === null || this.#signs.below(1000) >= this.#signPerMille) {
       return;
     }
-    if (core.forgetLeader(core.leader) && this.#signs.below(2) === 0) core.campaign();
+    if (core.clearLeader(core.leader) && this.#signs.below(2) === 0) core.campaign();
   }
 
   #fault(): void {

@@ -20,12 +20,12 @@ export class ErasureModel {
   readonly #deleted: string[] = [];
   #erased = new Set<string>();
 
-  noteAppend(log: LogModel, batch: readonly ModelRecord[]): void {
+  recordAppend(log: LogModel, batch: readonly ModelRecord[]): void {
     const marks = batch.flatMap(({ payload }) => marksIn(payload.subarray(0, 32)));
     this.#appended.set(log, [...this.#appended.get(log) ?? [], ...marks]);
   }
 
-  noteDeletion(log: LogModel): void {
+  recordDeletion(log: LogModel): void {
     this.#deleted.push(...this.#appended.get(log) ?? []);
   }
 

@@ -27,7 +27,7 @@ const store = await openLogStore(world, {
     fileBytesMin: 1 << 20,
     extentBytesMax: 1 << 18,
     extentWriteBytesMin: 8192,
-    loneLogBytesMin: 32 * 1024,
+    singleLogBytesMin: 32 * 1024,
     checkpointEveryJournalBytesMin: 65536,
   },
 }).catch((error) => {

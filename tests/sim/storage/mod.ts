@@ -1,13 +1,13 @@
 /**
  * Simulates stores with random operations and faults, and compares them with a naive model. One seed
  * decides everything. `deno run -A tests/sim/storage/main.ts FROM COUNT` runs many seeds.
- * `damage_main.ts` damages a small store at each place.
+ * `corruption_main.ts` damages a small store at each place.
  *
  * @module
  */
 
-export { type DamageRunOptions, runDamages } from "./damage_runs.ts";
-export type { Damage } from "./damage_trial.ts";
+export { type DamageRunOptions, runDamages } from "./corruption_runs.ts";
+export type { Damage } from "./corruption_trial.ts";
 export {
   commandOf,
   firstFailure,

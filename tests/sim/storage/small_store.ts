@@ -96,7 +96,7 @@ export async function makeSmallStore(end: SmallStoreEnd): Promise<SmallStore> {
   await maker.append("y", [420]);
   await maker.append("y", [430, 60]);
   await maker.append("y", [25]);
-  await maker.cutTail("y", 2);
+  await maker.truncateLogTail("y", 2);
   await maker.append("y", [35, 410], "batch");
   await maker.trimHead("x", 4);
   await maker.delete("gone");
@@ -162,7 +162,7 @@ class SmallStoreMaker {
     await this.#log(name).append(builder);
   }
 
-  async cutTail(name: string, position: number): Promise<void> {
+  async truncateLogTail(name: string, position: number): Promise<void> {
     this.#appends++;
     await this.#log(name).truncateTail(position);
     const log = this.#logs.get(name)!;

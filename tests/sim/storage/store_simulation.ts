@@ -26,7 +26,7 @@ import {
 import { positionOf } from "../../helpers/storage/mod.ts";
 import { mustHaveBeenSeen, type SeenLogs, verifyClosedStore } from "./closed_store.ts";
 import { ErasureModel } from "./erasure_model.ts";
-import { ColdListDamage, contentOf, maybeCorruptCheckpoint } from "./index_damage.ts";
+import { ColdListDamage, contentOf, maybeCorruptCheckpoint } from "./index_corruption.ts";
 import { compareRecords, LogModel, type OpenChange, recordsOf } from "./log_model.ts";
 import { addRecord, startOf } from "./model_record.ts";
 import { RandomBatches } from "./random_batches.ts";
@@ -107,7 +107,7 @@ export class StoreSimulation {
     this.#durability = options.durability ?? this.#pick(DURABILITIES);
     const drawn = options.isPlain ? {} : checkpointLimits(this.random.fork("limits"));
     const lone = this.random.fork("lone").below(2) === 0
-      ? { loneLogBytesMin: 320, zeroAheadBytes: 2 ** 18, delayedCycleBytesMin: 1000 }
+      ? { singleLogBytesMin: 320, zeroAheadBytes: 2 ** 18, delayedCycleBytesMin: 1000 }
       : {};
     this.#limits = { ...TINY_LIMITS, ...drawn, ...lone, ...options.limits };
     this.#moves = this.random.fork("moves");
@@ -431,7 +431,7 @@ export class StoreSimulation {
     assert.equal(log.endPosition, position, `${model.name}: the end before an append`);
     const records = model.records;
     model.append(batch);
-    if (this.#options.withErasure) this.#erasure.noteAppend(model, batch);
+    if (this.#options.withErasure) this.#erasure.recordAppend(model, batch);
     const end = model.end;
     this.#note(`append ${model.name} ${position} +${batch.length}`);
     const answer = log.append(builder);
@@ -489,7 +489,7 @@ export class StoreSimulation {
     const answered = done.then(() => {
       model.change = null;
       this.#note(`${kind} ${model.name} done`);
-      if (kind === "delete") this.#erasure.noteDeletion(model);
+      if (kind === "delete") this.#erasure.recordDeletion(model);
       if (kind === "truncate") model.cut(position);
       else if (kind === "trim") model.start = Math.max(model.start, position);
       else if (this.#models.get(model.name) === model) this.#models.delete(model.name);
@@ -562,7 +562,7 @@ export class StoreSimulation {
       assert(mayBeGone, `log ${name} is gone`);
       assert(change?.kind === "delete" || model.durable === 0, `log ${name} is gone with entries`);
       this.#models.delete(name);
-      this.#erasure.noteDeletion(model);
+      this.#erasure.recordDeletion(model);
       return;
     }
     const isForgotten = model.isUncertain && log.certain;

@@ -5,7 +5,7 @@
  */
 
 import { parsePartitionName } from "../../../server/metadata/mod.ts";
-import { ERROR_CODES } from "../../../server/sessions/kafka/codec/mod.ts";
+import { ERROR_CODES } from "../../../server/protocols/kafka/codec/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { SimKafkaClient } from "../kafka_client.ts";
 import type { SeededRandom, SimClock, SimNetwork } from "../world/mod.ts";
@@ -39,7 +39,7 @@ export interface TransactionParts {
   readonly isBackground: boolean;
   /** Whether the faults have ended. Then clients behave, too. */
   readonly isCalm: () => boolean;
-  readonly onAnswer: (name: string, text: string) => void;
+  readonly onResponse: (name: string, text: string) => void;
   readonly onFailure: (message: string) => void;
 }
 
@@ -80,14 +80,14 @@ export class Caller {
     to: "any" | "coordinator",
     ask: (client: SimKafkaClient) => Promise<T>,
   ): Promise<T> {
-    const { clock, isCalm, onAnswer } = this.#parts;
+    const { clock, isCalm, onResponse } = this.#parts;
     for (;; await sleep(clock, this.#random.between(0, 2 * RETRY_MS))) {
       const answer = await this.#connected(to).then((client) => {
         const isLost = !isCalm() && this.#random.chance(LOSS_CHANCE);
         if (isLost) clock.after(this.#random.between(0, 3), () => client.close());
         return ask(client);
       }).catch(() => null);
-      onAnswer(this.name, `${what} → ${answer?.errorCode ?? "no answer"}`);
+      onResponse(this.name, `${what} → ${answer?.errorCode ?? "no answer"}`);
       if (answer?.errorCode === ERROR_CODES.NONE) return answer;
       if (answer !== null && !RETRIED.has(answer.errorCode)) {
         throw new RefusalError(what, answer.errorCode);
@@ -125,7 +125,7 @@ export class Caller {
     partition: string,
     from: number,
     { maxBytes, waitMs }: { maxBytes: number; waitMs: number },
-  ): Promise<Reading & { stableEnd: number }> {
+  ): Promise<Reading & { lastStableOffset: number }> {
     const options = { maxBytes, waitMs, isReadCommitted: true, rack: this.rack };
     const fetch = (client: SimKafkaClient) => client.fetch(partition, from, options);
     const found = await this.call(`fetch ${partition} ${from}`, "any", fetch);
@@ -141,7 +141,7 @@ export class Caller {
     }
     const reading = { reader: this.name, partition, from, to, messages };
     this.#parts.history.read(reading);
-    return { ...reading, stableEnd: found.lastStableOffset };
+    return { ...reading, lastStableOffset: found.lastStableOffset };
   }
 
   /** Where a partition begins, where it ends for readers of committed messages, or for all. */

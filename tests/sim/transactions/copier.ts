@@ -6,9 +6,9 @@
  */
 
 import { parsePartitionName } from "../../../server/metadata/mod.ts";
-import { ERROR_CODES } from "../../../server/sessions/kafka/codec/mod.ts";
+import { ERROR_CODES } from "../../../server/protocols/kafka/codec/mod.ts";
 import { sleep } from "../../../world/mod.ts";
-import { producedBatch } from "../../helpers/messages/mod.ts";
+import { producedBatch } from "../../helpers/records/mod.ts";
 import type { SimKafkaClient } from "../kafka_client.ts";
 import type { SeededRandom } from "../world/mod.ts";
 import { Caller, RefusalError, type TransactionParts } from "./caller.ts";

@@ -5,9 +5,9 @@
  * @module
  */
 
-import { ERROR_CODES } from "../../../server/sessions/kafka/codec/mod.ts";
+import { ERROR_CODES } from "../../../server/protocols/kafka/codec/mod.ts";
 import { sleep } from "../../../world/mod.ts";
-import { producedBatch } from "../../helpers/messages/mod.ts";
+import { producedBatch } from "../../helpers/records/mod.ts";
 import { readPage } from "../http_client.ts";
 import type { TopicAdmin } from "../topic_admin.ts";
 import type { SeededRandom } from "../world/mod.ts";
@@ -156,8 +156,8 @@ export class TransactionLoad {
       if (caller.rack === "" || random.chance(0.1)) caller.rack = random.pick(ZONES);
       const known = this.#stableEnds.get(partition) ?? 0;
       const limits = { maxBytes: random.pick([1, 10_000]), waitMs: random.pick([0, 50]) };
-      const { stableEnd, to } = await caller.read(partition, from, limits);
-      if (to === from && stableEnd === from && from < known) {
+      const { lastStableOffset, to } = await caller.read(partition, from, limits);
+      if (to === from && lastStableOffset === from && from < known) {
         this.#parts.onFailure(`rack was told that ${partition} ends at ${from}, not at ${known}`);
       }
       return to;
@@ -185,11 +185,11 @@ export class TransactionLoad {
     while (!this.#isOver) {
       const partition = random.pick(PARTITIONS);
       const before = this.#stableEnds.get(partition) ?? 0;
-      const stableEnd = await caller.offset(partition, "stable");
-      if (stableEnd < before) {
-        this.#parts.onFailure(`the stable end of ${partition} is ${stableEnd}, and was ${before}`);
+      const lastStableOffset = await caller.offset(partition, "stable");
+      if (lastStableOffset < before) {
+        this.#parts.onFailure(`the stable end of ${partition} is ${lastStableOffset}, and was ${before}`);
       }
-      this.#stableEnds.set(partition, stableEnd);
+      this.#stableEnds.set(partition, lastStableOffset);
       if (random.chance(0.2)) caller.close("any");
       await sleep(this.#parts.clock, random.between(0, 2 * this.#parts.thinkMsMax));
     }

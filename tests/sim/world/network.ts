@@ -311,7 +311,7 @@ export class SimNetwork {
       toServer: this.#makePipe(from, target.to),
       toClient: this.#makePipe(target.to, from),
       isDirect: this.#nextPort % 2 === 1, // every other one
-      onGone: () => this.#streams.delete(stream),
+      onNodeDown: () => this.#streams.delete(stream),
     });
     this.#streams.add(stream);
     return stream;
@@ -372,7 +372,7 @@ interface SimStreamParts {
   toClient: Pipe;
   /** Whether its ends can do without promises. */
   isDirect: boolean;
-  onGone: () => void;
+  onNodeDown: () => void;
 }
 
 /** One connection: two pipes, and one end for each program. */
@@ -390,7 +390,7 @@ class SimStream {
     // A reset always affects both directions.
     toServer.onReset = (reason) => {
       toClient.reset(reason);
-      parts.onGone();
+      parts.onNodeDown();
     };
     toClient.onReset = (reason) => toServer.reset(reason);
   }
@@ -425,7 +425,7 @@ class SimStream {
   }
 
   #maybeGone(): void {
-    if (this.clientEnd.closed && this.serverEnd.closed) this.#parts.onGone();
+    if (this.clientEnd.closed && this.serverEnd.closed) this.#parts.onNodeDown();
   }
 }
 

@@ -33,7 +33,7 @@ export type Fate =
   /** It is done and answered after a long time. */
   | "slow"
   /** It is done at once, and answered after a long time. */
-  | "slowAnswer"
+  | "slowResponse"
   /** The caller gives up, and the request arrives long after that. */
   | "late"
   /** It is done and answered, and arrives again long after that. */
@@ -196,7 +196,7 @@ export class SimBucket {
     try {
       return work();
     } finally {
-      await this.#wait(fate === "slowAnswer" ? this.longMs : this.latencyMs);
+      await this.#wait(fate === "slowResponse" ? this.longMs : this.latencyMs);
       // deno-lint-ignore no-unsafe-finally -- a lost answer hides the result, also an error
       if (fate === "lost") throw failure("unavailable");
     }

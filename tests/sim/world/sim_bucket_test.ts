@@ -34,7 +34,7 @@ Deno.test("SimBucket does with a request what its fate says", async () => {
     cut: [false, 0, 0],
     lost: [false, 1, 1],
     slow: [true, 1, 1],
-    slowAnswer: [true, 1, 1],
+    slowResponse: [true, 1, 1],
     late: [false, 0, 1],
     repeated: [true, 1, 2],
   };

@@ -131,7 +131,7 @@ export class SimDisk implements Disk {
       this.#maybeFail("allocate", name);
       // A drive may be over its capacity. An allocation that keeps the size needs no blocks, so it works there, too.
       const growthBytes = sizeBytes - inode.sizeBytes;
-      if (growthBytes !== 0) this.#drive.mustHaveRoom("allocate", name, growthBytes);
+      if (growthBytes !== 0) this.#drive.mustHaveCapacity("allocate", name, growthBytes);
       const formerBytes = inode.sizeBytes;
       inode.resize(sizeBytes);
       try {
@@ -174,7 +174,7 @@ export class SimDisk implements Disk {
       await this.#pass();
       this.#maybeFail("allocate", name);
       const bytes = inode.holeBytesIn(fileOffset, length);
-      if (bytes > 0) this.#drive.mustHaveRoom("allocate", name, bytes);
+      if (bytes > 0) this.#drive.mustHaveCapacity("allocate", name, bytes);
       inode.fill(fileOffset, length);
     });
   }
@@ -280,7 +280,7 @@ export class SimDisk implements Disk {
       const inode = new SimInode();
       await this.#pass();
       this.#maybeFail("write", name);
-      this.#drive.mustHaveRoom("write", name, bytes.length);
+      this.#drive.mustHaveCapacity("write", name, bytes.length);
       inode.replace(bytes.slice());
       // If the new file can't be synced, the former one is still there.
       const fault = this.#drive.maybeFault("sync", name);
@@ -321,7 +321,7 @@ export class SimDisk implements Disk {
       try {
         this.#maybeFail("write", file.name);
         const growth = landing.offset + landing.bytes.length - landing.inode.sizeBytes;
-        if (growth > 0) this.#drive.mustHaveRoom("write", file.name, growth);
+        if (growth > 0) this.#drive.mustHaveCapacity("write", file.name, growth);
       } catch (error) {
         this.#drive.completeSomeWrites(accepted);
         throw error;

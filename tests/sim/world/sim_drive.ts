@@ -286,7 +286,7 @@ export class SimDrive {
   }
 
   /** @internal */
-  mustHaveRoom(op: "allocate" | "write", file: string, growthBytes: number): void {
+  mustHaveCapacity(op: "allocate" | "write", file: string, growthBytes: number): void {
     if (this.usedBytes + growthBytes > this.capacityBytes) throw simError(op, "NoSpace", file);
   }
 

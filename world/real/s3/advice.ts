@@ -40,7 +40,7 @@ const BY_REASON: readonly (readonly [RegExp, string])[] = [
 const PROXY_ADVICE = "Check HTTP_PROXY and HTTPS_PROXY, or add the store's host to NO_PROXY";
 
 /** Advice for a refused request; `undefined`: the general advice for the error's kind applies. */
-export function adviceForRefusal(refusal: Refusal, settings: S3Settings): string | undefined {
+export function adviceForRejection(refusal: Refusal, settings: S3Settings): string | undefined {
   const { reason, status } = refusal;
   if (status === 412) return undefined;
   const known = BY_REASON.find(([pattern]) => pattern.test(reason));

@@ -10,7 +10,7 @@ import { type Clock, sleep } from "../../clock.ts";
 import type { Timer } from "../../event_loop.ts";
 import { ObjectStoreError, type ObjectStoreErrorKind } from "../../object_store.ts";
 import { RealRandom } from "../random.ts";
-import { adviceForConnection, adviceForRefusal } from "./advice.ts";
+import { adviceForConnection, adviceForRejection } from "./advice.ts";
 import { type Credentials, CredentialSource } from "./credentials.ts";
 import { readResponseBody } from "./response_body.ts";
 import { type Environment, readSettings, type S3Settings } from "./settings.ts";
@@ -89,7 +89,7 @@ export class S3Error extends ObjectStoreError {
     const kind = Object.hasOwn(KINDS, code) ? KINDS[code]! : KINDS[status] ?? "unavailable";
     const advice = kind === "archived"
       ? undefined
-      : adviceForRefusal({ ...request, reason, status }, settings);
+      : adviceForRejection({ ...request, reason, status }, settings);
     super(kind, `${what}: ${status} ${reason}`.trim(), { advice });
     this.reason = reason;
     this.status = status;

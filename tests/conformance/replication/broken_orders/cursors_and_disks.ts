@@ -172,7 +172,7 @@ export const CURSORS_AND_DISKS: readonly BrokenOrder[] = [
       ...cluster(),
       on(1, "append", { position: 0, records: [11, 12] }),
       on(2, "replicaAppend", { position: 0, records: [11, 12] }),
-      ...learn(5, { kind: "deleteTopic", topic: "t", bornSegment: 1 }, { nodes: [3] }),
+      ...learn(5, { kind: "deleteTopic", topic: "t", topicEpoch: 1 }, { nodes: [3] }),
       on(2, "takeBack", { length: 0 }),
     ],
     offender: on(2, "replicaAppend", { position: 2, records: [13] }),

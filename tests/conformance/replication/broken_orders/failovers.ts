@@ -199,7 +199,7 @@ export const FAILOVERS: readonly BrokenOrder[] = [
       ...begin(),
       ...fence(3, 0),
       on(1, "fence"),
-      on(1, "answerFence", { length: 0, entries: 0, isCertain: true, cursor: null }),
+      on(1, "handleFence", { length: 0, entries: 0, isCertain: true, cursor: null }),
       decide([1, 0], [3, 0]),
       ...fence(2, 1),
       propose(0),

@@ -43,7 +43,7 @@ export class SpecLog {
   readonly #records: Map<number, { record: number; id: number }[]> = new Map();
   #appended = 0;
   #isSyncedByDefault = true;
-  #firstKept = 0;
+  #firstRetained = 0;
 
   constructor(events: readonly TraceEvent[], partition: string) {
     this.#events = events;
@@ -55,7 +55,7 @@ export class SpecLog {
   /** Adds a command. Returns false if the specification doesn't have it, or if it changes nothing. */
   learn({ index, command, isDone }: Learnt): boolean {
     if (!isDone || partitionOf(command) !== this.#partition) return false;
-    if (command.kind === "trimPartition") this.#firstKept = command.firstSegment;
+    if (command.kind === "trimPartition") this.#firstRetained = command.firstSegment;
     if (command.kind === "deleteTopic") throw new UntranslatableError("the topic is deleted");
     const isOpened = this.commands.length > 0;
     if (this.commands.some((known) => known.index === index)) return true;
@@ -133,7 +133,7 @@ export class SpecLog {
   }
 
   isTrimmed(segment: number): boolean {
-    return segment < this.#firstKept;
+    return segment < this.#firstRetained;
   }
 
   append(segment: number, position: number, records: readonly number[]): void {

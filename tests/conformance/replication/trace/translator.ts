@@ -146,7 +146,7 @@ class Translator {
         return this.#startRecovery(node, segment);
       case "fence":
         return this.#push("Fence", { node, segment });
-      case "answerFence":
+      case "handleFence":
         return this.#answer(event, at);
       case "decide":
         must(this.#node(node).recovering === segment, "a failover was not seen to begin");
@@ -353,7 +353,7 @@ class Translator {
   }
 
   /** The answer goes to the node that decides with it, if there is one. */
-  #answer(event: EventOf<"answerFence">, at: number): void {
+  #answer(event: EventOf<"handleFence">, at: number): void {
     const { node, segment, length, isCertain } = event;
     must(isCertain, "a replica is uncertain");
     must(length === this.#length(node, segment), "a replica answers less than it holds");

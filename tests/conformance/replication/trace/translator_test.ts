@@ -136,7 +136,7 @@ Deno.test("translate() takes back records that a full disk rejects, and leaves o
 });
 
 Deno.test("translate() ends before the first event that the specification doesn't have, and says why", () => {
-  const deletion = { kind: "deleteTopic", topic: "t", bornSegment: 1 } as const;
+  const deletion = { kind: "deleteTopic", topic: "t", topicEpoch: 1 } as const;
   const events = [...cluster(), ...put(0, [11]), ...learn(5, deletion), ...put(1, [12])];
   const { steps, end } = translate(events, OPTIONS);
   assert.match(end!, /the topic is deleted: .*deleteTopic/);

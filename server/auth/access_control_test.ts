@@ -1,0 +1,375 @@
+import assert from "node:assert/strict";
+import { silentLogger } from "../../world/mod.ts";
+import { RealRandom } from "../../world/real/mod.ts";
+import { SeededRandom, SimClock } from "../../tests/sim/world/mod.ts";
+import { type Broker, unavailableBroker } from "../broker/mod.ts";
+import {
+  ForbiddenError,
+  Passwords,
+  type AclBinding,
+  scramKeys,
+  type ScramMechanism,
+  UnauthenticatedError,
+  UnavailableError,
+  LoginThrottle,
+} from "../common/mod.ts";
+import { ANONYMOUS, MetadataState, type UserCommand } from "../metadata/mod.ts";
+import { type Access, AccessControl, CLUSTER_OWNER, LOCAL_OWNER } from "./mod.ts";
+import { ScramClient } from "../../tests/helpers/users/mod.ts";
+
+const READ: AclBinding = { operation: "read", resource: "topic", name: "logs", isPrefix: false };
+const ALTER: AclBinding = { operation: "alter", resource: "cluster", name: "", isPrefix: false };
+const bytes = (text: string) => new TextEncoder().encode(text);
+
+class World {
+  readonly state: MetadataState;
+  readonly wrong = new LoginThrottle({
+    clock: new SimClock(),
+    logger: silentLogger,
+    random: new SeededRandom(1),
+  });
+  areUsersKnown = true;
+  mayHaveUsers: boolean | null = false;
+  readonly control: AccessControl;
+  readonly broker: Broker = Object.assign(unavailableBroker("not needed"), {
+    isNotServing: false,
+    fetch: () => Promise.resolve({ bytes: bytes("hello"), count: 1 }),
+  });
+
+  /** @param options.state Metadata of another node. */
+  constructor({ passwords = [], localToken = "token", state = new MetadataState() }: {
+    passwords?: string[];
+    localToken?: string;
+    state?: MetadataState;
+  } = {}) {
+    this.state = state;
+    this.control = new AccessControl({
+      broker: () => this.broker,
+      users: () => this.state.users,
+      areUsersKnown: () => this.areUsersKnown,
+      mayHaveUsers: () => this.mayHaveUsers,
+      passwords: new Passwords(passwords),
+      localToken,
+      isProxy: (host) => host === "127.0.0.9",
+      wrong: this.wrong,
+      random: new RealRandom(),
+    });
+  }
+
+  open = (host = "127.0.0.1") => this.control.open({ remote: `${host}:1` });
+
+  apply(command: UserCommand): void {
+    assert.deepEqual(this.state.apply(command, []), { ok: true });
+    this.control.usersChanged({
+      kind: "user",
+      user: command.kind === "alterAcls" ? command.user : command.name,
+    });
+  }
+
+  async put(name: string, password: string): Promise<void> {
+    const mechanism: ScramMechanism = "SCRAM-SHA-256";
+    const keys = await scramKeys(mechanism, bytes(password), { salt: bytes(name), iterations: 10 });
+    this.apply({
+      kind: "putUser",
+      name,
+      credentials: [{ mechanism, ...keys }],
+      quota: null,
+      secret: bytes("secret"),
+      expectedVersion: null,
+    });
+  }
+
+  grant(user: string, ...add: AclBinding[]): void {
+    this.apply({ kind: "alterAcls", user, add, remove: [] });
+  }
+}
+
+const fetchLogs = (broker: Broker) => broker.fetch("logs", { offset: 0, count: 1, maxBytes: 1 });
+
+Deno.test("An open cluster serves everybody, but only its owner can make the first user", async () => {
+  const world = new World();
+  const access = world.open();
+  assert.deepEqual([access.mustLogIn, access.user], [false, null]);
+  await fetchLogs(access.broker());
+  await assert.rejects(
+    access.broker().users.put("mallory", { password: "x" }),
+    /walrus cli --data-dir/,
+  );
+  await assert.rejects(access.broker().users.alterAcls(ANONYMOUS, {}), ForbiddenError);
+  await access.logInWith(bytes("token"));
+  assert.equal(access.user, LOCAL_OWNER);
+  await assert.rejects(access.broker().users.put("alice", { password: "x" }), UnavailableError);
+  assert.equal(access.broker(), access.broker(), "the same one for each request");
+});
+
+Deno.test("An open cluster refuses every login in the same way, and takes none for a wrong password", async () => {
+  const world = new World();
+  const scram = world.open().startScram("SCRAM-SHA-256");
+  const client = new ScramClient("SCRAM-SHA-256", { user: "alice", password: "sesame" });
+  const challenge = new TextDecoder().decode(await scram.next(bytes(client.first())));
+  const attempts = [
+    () => world.open().logInWith(bytes("the cluster's password")),
+    () => world.open().logInWith(bytes("alice sesame")),
+    () => world.open().logIn("alice", bytes("sesame")),
+    () => world.open().logIn("", bytes("the cluster's password")),
+    () => scram.next(bytes(client.final(challenge))),
+  ];
+  for (const attempt of attempts) {
+    await assert.rejects(attempt, (error: Error) => {
+      assert.match(error.message, /no users and no password.*connect without a login/);
+      return error instanceof UnauthenticatedError;
+    });
+  }
+  assert.equal(world.wrong.count, 0);
+});
+
+Deno.test("The first user closes the cluster for everybody but what anonymous may do", async () => {
+  const world = new World();
+  const [before, waiting] = [world.open(), world.open()];
+  const broker = waiting.broker();
+  await world.put("alice", "sesame");
+  assert.ok(before.mustLogIn);
+  await assert.rejects(fetchLogs(broker), UnauthenticatedError);
+  assert.throws(() => before.broker().describeCluster(0), UnauthenticatedError);
+  world.grant(ANONYMOUS, READ);
+  assert.ok(!before.mustLogIn);
+  await fetchLogs(before.broker());
+  await assert.rejects(before.broker().deleteTopic("logs"), ForbiddenError);
+});
+
+Deno.test("A user logs in by AUTH, by name and password, and by SCRAM", async () => {
+  const world = new World({ passwords: ["the cluster's password"] });
+  await world.put("alice", "two words");
+  const text = world.open();
+  await text.logInWith(bytes("alice two words"));
+  assert.equal(text.user, "alice");
+  await text.logInWith(bytes("the cluster's password"));
+  assert.equal(text.user, CLUSTER_OWNER);
+  const plain = world.open();
+  await plain.logIn("alice", bytes("two words"));
+  assert.equal(plain.user, "alice");
+  const scram = world.open();
+  const exchange = scram.startScram("SCRAM-SHA-256");
+  const client = new ScramClient("SCRAM-SHA-256", { user: "alice", password: "two words" });
+  const challenge = await exchange.next(bytes(client.first()));
+  assert.equal(scram.user, null);
+  const answer = await exchange.next(bytes(client.final(new TextDecoder().decode(challenge))));
+  client.mustBeServer(new TextDecoder().decode(answer));
+  assert.deepEqual([scram.user, exchange.isDone], ["alice", true]);
+});
+
+Deno.test("A login by SCRAM that begins in a wrong way is refused, and no error of the node", async () => {
+  const world = new World();
+  await world.put("alice", "sesame");
+  for (const first of ["", "p=tls-unique,,n=alice,r=x", "n,a=bob,n=alice,r=x"]) {
+    const exchange = world.open().startScram("SCRAM-SHA-256");
+    await assert.rejects(exchange.next(bytes(first)), UnauthenticatedError);
+  }
+});
+
+Deno.test("A wrong password, an unknown user and a wrong proof get the same answer, and are counted", async () => {
+  const world = new World();
+  await world.put("alice", "sesame");
+  const attempts: ((access: Access) => Promise<void>)[] = [
+    (access) => access.logIn("alice", bytes("Sesame")),
+    (access) => access.logIn("mallory", bytes("sesame")),
+    (access) => access.logIn("", bytes("")),
+    (access) => access.logInWith(bytes("token2")),
+    (access) => access.logInWith(bytes("alice  sesame")),
+  ];
+  const messages = new Set<string>();
+  for (const [host, attempt] of attempts.entries()) {
+    // Otherwise the later ones would have to wait.
+    const access = world.open(`10.0.0.${host}`);
+    const error = await attempt(access).catch((error) => error);
+    assert.ok(error instanceof UnauthenticatedError);
+    messages.add(error.message);
+    assert.equal(access.user, null);
+  }
+  assert.equal(messages.size, 1);
+  assert.equal(world.wrong.count, attempts.length);
+});
+
+Deno.test("Who has the node's token doesn't wait for wrong passwords from the same host", async () => {
+  const world = new World({ passwords: ["the cluster's password"] });
+  for (let i = 0; i < 10; i++) world.wrong.note({ remote: "127.0.0.1:1" }, "");
+  // The clock stands still, so a login that waits doesn't end.
+  const [owner, waiting] = [world.open(), world.open()];
+  waiting.logInWith(bytes("the cluster's password"));
+  owner.logInWith(bytes("token"));
+  await new Promise((resolve) => setTimeout(resolve));
+  assert.deepEqual([owner.user, waiting.user], [LOCAL_OWNER, null]);
+});
+
+Deno.test("The owner token gives access only from the node's own machine", async () => {
+  const nowMs = 1e12, first = new World(), owner = first.open();
+  await owner.logInWith(bytes("token"));
+  const session = await owner.issueToken(bytes("token"), nowMs + 5000);
+  const logins = [
+    (access: Access) => access.logIn("", bytes("token")),
+    (access: Access) => access.logInWith(bytes("token")),
+    (access: Access) => access.resume(session, nowMs),
+  ];
+  const clients: [remote: string, forwardedFor: string | null, isLocal: boolean][] = [
+    ["unix:0", null, true],
+    ["127.0.0.1:1", null, true],
+    ["[::1]:1", null, true],
+    ["[::ffff:127.0.0.1]:1", null, true],
+    ["127.0.0.9:1", "127.0.0.2", true],
+    ["10.0.0.1:1", null, false],
+    ["10.0.0.1:1", "127.0.0.1", false],
+    ["127.0.0.9:1", "203.0.113.9", false],
+    ["127.0.0.9:1", "unknown", false],
+    ["127.0.0.1:1", "203.0.113.9", false],
+  ];
+  for (const [remote, forwardedFor, isLocal] of clients) {
+    for (const logIn of logins) {
+      const access = new World().control.open({ remote }, undefined, forwardedFor);
+      await logIn(access).catch((error) => assert.ok(error instanceof UnauthenticatedError));
+      assert.equal(access.user, isLocal ? LOCAL_OWNER : null, `${remote} for ${forwardedFor}`);
+    }
+  }
+  const elsewhere = new World({ passwords: ["shared"] }).open("10.0.0.1");
+  await elsewhere.logInWith(bytes("shared"));
+  assert.equal(elsewhere.user, CLUSTER_OWNER);
+});
+
+Deno.test("A change of rights applies at once, also to a broker that is in use", async () => {
+  const world = new World();
+  await world.put("alice", "sesame");
+  await world.put("bob", "sesame");
+  const access = world.open();
+  await access.logIn("alice", bytes("sesame"));
+  const broker = access.broker();
+  await assert.rejects(fetchLogs(broker), /alice may not read topic logs/);
+  world.grant("alice", READ);
+  await fetchLogs(broker);
+  world.apply({ kind: "alterAcls", user: "alice", add: [], remove: [READ] });
+  await assert.rejects(fetchLogs(broker), ForbiddenError);
+  world.grant(ANONYMOUS, ALTER);
+  await fetchLogs(broker);
+});
+
+Deno.test("A user that is removed or gets another password is logged out, and no old login comes back", async () => {
+  const world = new World();
+  await world.put("alice", "sesame");
+  await world.put("bob", "sesame");
+  world.grant("alice", READ);
+  const [first, second] = [world.open(), world.open()];
+  await first.logIn("alice", bytes("sesame"));
+  await world.put("alice", "other");
+  await second.logIn("alice", bytes("other"));
+  assert.deepEqual([first.user, first.mustLogIn, second.user], [null, true, "alice"]);
+  await assert.rejects(fetchLogs(first.broker()), UnauthenticatedError);
+  await assert.rejects(first.logIn("alice", bytes("sesame")), UnauthenticatedError);
+  await fetchLogs(second.broker());
+  world.apply({ kind: "removeUser", name: "alice" });
+  assert.ok(second.mustLogIn);
+  await world.put("alice", "other");
+  assert.ok(second.mustLogIn, "it is another user");
+});
+
+Deno.test("A login is resumed at any node, until the time is over or the password changes", async () => {
+  const nowMs = 1e12;
+  const world = new World();
+  const { state } = world;
+  await world.put("alice", "sesame");
+  await world.put("mallory", "sesame");
+  const other = new World({ state, localToken: "another token" });
+  const resume = async (token: string, { atMs = nowMs, node = other } = {}) => {
+    const access = node.open();
+    await access.resume(token, atMs);
+    return access.user;
+  };
+  const tokenOf = async (name: string, password: string) => {
+    const access = world.open();
+    await access.logIn(name, bytes(password));
+    return await access.issueToken(bytes(password), nowMs + 5000);
+  };
+  const token = await tokenOf("alice", "sesame");
+  assert.equal(await resume(token), "alice");
+  assert.equal(await resume(token, { atMs: nowMs + 5000 }), null);
+  const [end, name, proof] = token.split(".") as [string, string, string];
+  const [, otherName, otherProof] = (await tokenOf("mallory", "sesame")).split(".");
+  const changed = [
+    `${Number(end) + 1}.${name}.${proof}`,
+    `${end}.${name}.${otherProof}`,
+    `${end}.${otherName}.${proof}`,
+    `${end}.${name}.`,
+    `${end}.${name}.${proof.slice(0, 9)}`,
+    `${end}.${name}.${proof.slice(0, 10)}`,
+    `${end}.${btoa("nobody")}.${proof}`,
+    "",
+  ];
+  for (const text of changed) assert.equal(await resume(text), null, text);
+  other.areUsersKnown = false;
+  await assert.rejects(resume(token), UnavailableError);
+  other.areUsersKnown = true;
+
+  const local = await tokenOf("", "token");
+  assert.equal(await resume(local, { node: world }), LOCAL_OWNER);
+  assert.equal(await resume(local), null, "it gives access to one node only");
+
+  await world.put("alice", "other");
+  assert.equal(await resume(token), null);
+  await world.put("alice", "sesame");
+  const access = world.open();
+  await access.logIn("alice", bytes("sesame"));
+  await assert.rejects(access.issueToken(bytes("other"), nowMs + 5000), UnauthenticatedError);
+  const last = await access.issueToken(bytes("sesame"), nowMs + 5000);
+  assert.equal(await resume(last), "alice");
+  world.apply({ kind: "removeUser", name: "alice" });
+  assert.equal(await resume(last), null);
+});
+
+Deno.test("A login with the cluster's password is resumed at all nodes that still accept it", async () => {
+  const [one, both, changed] = [["old"], ["new", "old"], ["new"]].map((passwords) =>
+    new World({ passwords })
+  ) as [World, World, World];
+  const access = one.open();
+  await access.logIn("", bytes("old"));
+  const token = await access.issueToken(bytes("old"), 5000);
+  for (const [node, user] of [[both, CLUSTER_OWNER], [changed, null]] as const) {
+    const browser = node.open();
+    await browser.resume(token, 0);
+    assert.equal(browser.user, user);
+  }
+});
+
+Deno.test("A node that has just started doesn't take a cluster with users for an open one", async () => {
+  const world = new World();
+  world.areUsersKnown = false;
+  assert.ok(!world.open().mustLogIn, "it has never heard of users");
+  world.mayHaveUsers = true;
+  const access = world.open();
+  assert.ok(access.mustLogIn);
+  // Kafka clients look for another node then. They may have rights without a login, and would take a refusal for final.
+  assert.ok(access.broker().isNotServing);
+  await assert.rejects(access.logIn("alice", bytes("sesame")), UnavailableError);
+  assert.equal(world.wrong.count, 0);
+  await access.logInWith(bytes("token"));
+  await fetchLogs(access.broker());
+});
+
+Deno.test("A node that may have missed the first user serves only its owner, and says that this passes", async () => {
+  const world = new World();
+  Object.assign(world, { areUsersKnown: false, mayHaveUsers: null });
+  const access = world.open();
+  assert.ok(!access.mustLogIn, "Kafka clients would give their messages up");
+  assert.ok(!world.control.isOpen);
+  assert.ok(access.broker().isNotServing);
+  await assert.rejects(fetchLogs(access.broker()), UnavailableError);
+  await access.logInWith(bytes("token"));
+  await fetchLogs(access.broker());
+
+  const other = world.open();
+  world.areUsersKnown = true;
+  await fetchLogs(other.broker());
+  await world.put("alice", "sesame");
+  assert.ok(other.mustLogIn);
+  await assert.rejects(fetchLogs(other.broker()), UnauthenticatedError);
+
+  const guarded = new World({ passwords: ["sesame"] });
+  Object.assign(guarded, { areUsersKnown: false, mayHaveUsers: null });
+  assert.ok(guarded.open().mustLogIn, "the password is needed in any case");
+});

@@ -1,0 +1,139 @@
+import assert from "node:assert/strict";
+import { fake } from "../../tests/helpers/fake.ts";
+import { type Logger, silentLogger } from "../../world/mod.ts";
+import { SimClock } from "../../tests/sim/world/mod.ts";
+import type { Broker, TopicDescription } from "../broker/mod.ts";
+import { ForbiddenError, OutcomeUnknownError } from "../common/mod.ts";
+import { auditedBroker, AuditLog, REFUSED_CHARS_MAX, REFUSED_MAX } from "./audit_log.ts";
+
+const DONE = () => Promise.resolve();
+
+/** A broker where only the topic `logs` exists, and the lines about what a test does with it. */
+function audited(broker: Partial<Broker>) {
+  const lines: unknown[] = [];
+  const logger: Logger = {
+    ...silentLogger,
+    log: (_level, message, fields) =>
+      void lines.push([message, fields?.["what"], fields?.["details"], fields?.["result"]]),
+  };
+  const logs = { name: "logs", partitions: [{}], settings: {} };
+  const known = {
+    describeTopic: (name: string) =>
+      Promise.resolve(name === "logs" ? fake<TopicDescription>(logs) : null),
+    partitions: { isKnown: (name: string) => name === "logs" },
+    ...broker,
+  };
+  const client = { client: "10.0.0.7:1", log: new AuditLog(logger, new SimClock()), user: "alice" };
+  return { lines, broker: auditedBroker(fake<Broker>(known), client) };
+}
+
+Deno.test("auditedBroker() records a REGISTER only if it changes something", async () => {
+  const { broker, lines } = audited({ register: DONE });
+  await broker.register("logs");
+  await broker.register("logs", { partitions: 1, settings: {} });
+  assert.deepEqual(lines, []);
+  await broker.register("logs", { partitions: 3, settings: {} });
+  await broker.register("other", {
+    partitions: null,
+    settings: { "replication.factor": "1" },
+  });
+  assert.deepEqual(lines, [
+    ["change topic", "logs", "partitions=3", "done"],
+    ["create topic", "other", "replication.factor=1", "done"],
+  ]);
+});
+
+Deno.test("auditedBroker() records topics that clients create by asking for them", async () => {
+  const { broker, lines } = audited({});
+  await broker.describeTopic("logs", { create: true });
+  await broker.describeTopic("other");
+  await broker.describeTopic("other", { create: true });
+  assert.deepEqual(lines, [["create topic", "other", undefined, "done"]]);
+});
+
+Deno.test("auditedBroker() records refused and doubtful changes, and no passwords", async () => {
+  const users = {
+    put: () => Promise.resolve({}),
+    alterAcls: () => Promise.reject(new ForbiddenError("cluster", "alice may not")),
+  };
+  const { broker, lines } = audited({
+    deleteTopic: () => Promise.reject(new OutcomeUnknownError("no answer")),
+    users: fake<Broker["users"]>(users),
+  });
+  await assert.rejects(broker.deleteTopic("logs"), OutcomeUnknownError);
+  const right = { operation: "read", resource: "topic", name: "l", isPrefix: true } as const;
+  await assert.rejects(broker.users.alterAcls("bob", { add: [right] }), ForbiddenError);
+  await broker.users.put("bob", { password: "sesame" }, { mustBeNew: true });
+  assert.deepEqual(lines, [
+    ["delete topic", "logs", undefined, "unknown"],
+    ["grant", "bob", "read topic l*", "not done"],
+    ["add user", "bob", "password", "done"],
+  ]);
+});
+
+Deno.test("auditedBroker() tells granted from revoked rights, also in one request", async () => {
+  const { broker, lines } = audited({
+    users: fake<Broker["users"]>({ alterAcls: () => Promise.resolve({}) }),
+  });
+  const read = { operation: "read", resource: "topic", name: "a", isPrefix: false } as const;
+  const write = { ...read, operation: "write" } as const;
+  await broker.users.alterAcls("bob", { add: [], remove: [read] });
+  await broker.users.alterAcls("bob", { add: [read], remove: [write] });
+  assert.deepEqual(lines.map((line) => (line as string[]).join(" ")), [
+    "revoke bob read topic a done",
+    "grant bob read topic a done",
+    "revoke bob write topic a done",
+  ]);
+});
+
+Deno.test("auditedBroker() records a limited number of refused changes", async () => {
+  const { broker, lines } = audited({
+    deleteTopic: (name) =>
+      name === "own" ? DONE() : Promise.reject(new ForbiddenError("topic", "alice may not")),
+  });
+  for (let i = 0; i < 3 * REFUSED_MAX; i++) await assert.rejects(broker.deleteTopic("logs"));
+  await broker.deleteTopic("own");
+  assert.equal(lines.length, REFUSED_MAX + 2);
+  assert.match(JSON.stringify(lines.slice(-2)), /are left out for a minute.*"own",null,"done"/);
+});
+
+Deno.test("auditedBroker() records only the beginning of a long text that was refused", async () => {
+  const { broker, lines } = audited({
+    deleteTopic: (name) =>
+      Promise.reject(new ForbiddenError("topic", `alice may not delete ${name}`)),
+  });
+  await assert.rejects(broker.deleteTopic("x".repeat(1_000_000)));
+  assert.equal((lines[0] as string[])[1], `${"x".repeat(REFUSED_CHARS_MAX)}…`);
+});
+
+Deno.test("auditedBroker() records who moves and deletes groups, and no dry run", async () => {
+  const { broker, lines } = audited({ deleteGroup: DONE, resetGroup: () => Promise.resolve([]) });
+  const target = { topic: "logs", partition: null, to: { offset: 5 } };
+  await broker.resetGroup("billing", { ...target, isDryRun: true });
+  await broker.resetGroup("billing", { ...target, isDryRun: false });
+  await broker.deleteGroup("billing");
+  assert.deepEqual(lines, [
+    ["move group", "billing", "topic=logs offset=5 isDryRun=false", "done"],
+    ["delete group", "billing", undefined, "done"],
+  ]);
+});
+
+Deno.test("AuditLog records a login once an hour for each host, and a limited number of wrong ones", async () => {
+  const lines: string[] = [];
+  const clock = new SimClock();
+  const log = new AuditLog({
+    ...silentLogger,
+    log: (_level, message, fields) => void lines.push(`${message} ${fields?.["what"]}`),
+  }, clock);
+  for (const remote of ["10.0.0.7:1", "10.0.0.7:2", "10.0.0.8:1"]) {
+    log.recordLogin("bob", { remote });
+  }
+  assert.deepEqual(lines, ["log in bob", "log in bob"]);
+  await clock.runFor(3_600_000);
+  log.recordLogin("bob", { remote: "10.0.0.7:3" });
+  assert.equal(lines.length, 3);
+  for (let i = 0; i < 3 * REFUSED_MAX; i++) {
+    log.recordFailedLogin(`guess${i}`, { remote: "10.0.0.9:1" });
+  }
+  assert.equal(lines.length, 3 + REFUSED_MAX + 1);
+});

@@ -1,0 +1,56 @@
+import assert from "node:assert/strict";
+import { silentLogger } from "../../../world/mod.ts";
+import { SeededRandom, SimClock } from "../../../tests/sim/world/mod.ts";
+import type { Identity } from "./identity.ts";
+import { type Hello, NO_CLUSTER } from "../../rpc/mod.ts";
+import { BootstrapGuard, CALL_COUNTS_MS } from "./bootstrap_guard.ts";
+
+const WAIT_MS = 5000;
+const CALL_MS = 4000;
+
+/**
+ * When node 1 with an empty directory makes a cluster, if these nodes call it once while it waits, milliseconds. `logged`
+ * gets the warnings.
+ */
+async function madeAfterMs(
+  callers: readonly Pick<Hello, "clusterId" | "nodeId">[],
+  logged: string[] = [],
+): Promise<number> {
+  const clock = new SimClock();
+  const guard = new BootstrapGuard(clock);
+  const identity = { clusterId: null, isBootstrapNode: false } as Identity;
+  const logger = {
+    ...silentLogger,
+    log: (level: string, text: string) => void (level === "warn" && logged.push(text)),
+  };
+  const { signal } = new AbortController();
+  const parts = { logger, random: new SeededRandom(1), signal };
+  const made = guard.makeCluster(identity, { nodeId: 1, bootstrapWaitMs: WAIT_MS }, parts);
+  clock.after(CALL_MS, () => {
+    const raftAddress = { host: "db2", port: 6000 };
+    for (const caller of callers) guard.recordCaller({ ...caller, raftAddress } as Hello);
+  });
+  await clock.settle(made, { maxMs: 10 * CALL_COUNTS_MS });
+  assert.ok(identity.isBootstrapNode);
+  return clock.nowMs();
+}
+
+Deno.test("BootstrapGuard creates a cluster if only joining nodes call", async () => {
+  assert.equal(await madeAfterMs([]), WAIT_MS);
+  assert.equal(await madeAfterMs([{ nodeId: 2, clusterId: NO_CLUSTER }]), WAIT_MS);
+});
+
+// Anybody may have sent the call: it may neither end the node, nor keep it waiting for ever.
+Deno.test("BootstrapGuard waits while another cluster has this node, and says what to do", async () => {
+  const logged: string[] = [];
+  const madeMs = await madeAfterMs([{ nodeId: 2, clusterId: "a" }], logged);
+  assert.ok(madeMs >= CALL_MS + CALL_COUNTS_MS && madeMs < CALL_MS + 2 * CALL_COUNTS_MS);
+  assert.equal(logged.length, 1);
+  assert.match(logged[0]!, /node 2 at db2:6000 .* remove-node 1 .* --join/);
+});
+
+Deno.test("BootstrapGuard ignores a cluster whose own node with this id has called, too", async () => {
+  const itself = { nodeId: 1, clusterId: "a" };
+  assert.equal(await madeAfterMs([{ nodeId: 3, clusterId: "a" }, itself]), WAIT_MS);
+  assert.notEqual(await madeAfterMs([itself, { nodeId: 2, clusterId: "b" }]), WAIT_MS);
+});

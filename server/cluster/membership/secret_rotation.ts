@@ -1,0 +1,259 @@
+/**
+ * Replaces the nodes' secret: after each removal of a node, and when an operator asks (spec/DECISIONS.md, 95).
+ *
+ * 1. A node encrypts a new secret for the public key of each member, and commits that as one metadata command.
+ * 2. Each node adopts it when it applies the command. From then on, its handshakes accept only the new secret.
+ * 3. Open connections stay, so that no request fails. Both sides prove the new secret on them, or they are closed.
+ * 4. A node that was down gets the rotation in its first handshake (`rpc/handshake.ts`).
+ *
+ * @module
+ */
+
+import type { RaftNode } from "../../../raft/mod.ts";
+import {
+  bytes,
+  type Clock,
+  type Logger,
+  type Random,
+  struct,
+  type Timer,
+} from "../../../world/mod.ts";
+import {
+  type BackgroundJob,
+  type BackgroundJobs,
+  type Passwords,
+  RejectedError,
+} from "../../common/mod.ts";
+import type { Metadata, NodeInfo } from "../../metadata/mod.ts";
+import {
+  binary,
+  defineService,
+  type Endpoints,
+  type Hello,
+  type Peers,
+  RAW,
+  rpc,
+  type RpcServer,
+  serve,
+} from "../../rpc/mod.ts";
+import { isSameProof, prove, type SecretSession } from "../../rpc/proof.ts";
+import type { NodeSecret } from "./node_secret.ts";
+import { EARLIER_SECRETS_MAX, encodeRotation, newKey, sealSecret } from "./sealed_secret.ts";
+
+/** A connection that hasn't proved the new secret within this time is closed, in milliseconds. */
+export const CONFIRM_TIMEOUT_MS = 5000;
+/** Interval at which unfinished work is repeated, in milliseconds. */
+const RETRY_MS = 500;
+const ENCODER = new TextEncoder();
+
+/** After a rotation, both sides of an open connection prove the new secret. The response is the other side's proof. */
+const SECRET_RPC = defineService("secret", {
+  confirm: rpc<{ rotation: Uint8Array; proof: Uint8Array }, Uint8Array>({
+    request: binary(struct({ rotation: bytes, proof: bytes })),
+    response: RAW,
+    timeoutMs: CONFIRM_TIMEOUT_MS,
+  }),
+});
+
+/** What {@link SecretRotation} needs. */
+export interface SecretRotationParts {
+  readonly self: Pick<NodeInfo, "id" | "publicKey">;
+  readonly secret: NodeSecret;
+  readonly passwords: Pick<Passwords, "keys">;
+  readonly metadata: Metadata;
+  readonly raft: Pick<RaftNode, "isLeader">;
+  readonly peers: Peers;
+  readonly rpcServer: Pick<RpcServer, "disconnect">;
+  readonly isLive: (node: number) => boolean;
+  readonly jobs: BackgroundJobs;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+}
+
+/** The result of {@link SecretRotation.rotate}. */
+export interface RotatedSecret {
+  /** Number of rotations since the cluster began. */
+  generation: number;
+  /** They get the new secret when they next connect to another node. */
+  unreachableNodes: number[];
+}
+
+/** Runs on each node. The broker calls {@link rotate}. */
+export class SecretRotation {
+  readonly #parts: SecretRotationParts;
+  readonly #job: BackgroundJob;
+  readonly #passwordJob: BackgroundJob;
+  readonly #deadlines: Set<Timer> = new Set();
+  #retry: Timer | null = null;
+  #isBusy = false;
+  #isRunning = false;
+  /** Whether this node may accept a password that a removed node had. */
+  #mayBeExposed = true;
+
+  constructor(parts: SecretRotationParts) {
+    this.#parts = parts;
+    this.#job = parts.jobs.register({
+      name: "secret-rotation",
+      impact: "the disk of a removed node may still give access to the cluster",
+      advice:
+        "Start the nodes that are down, check this node's disk, and run walrus cli nodes rotate-secret",
+    });
+    this.#passwordJob = parts.jobs.register({
+      name: "password-rotation",
+      impact: "whoever has the removed node's --password-file has full access",
+      advice: 'Replace the password: see "Replacing secrets" in OPERATIONS.md',
+      severity: "note",
+      graceMs: 0,
+    });
+  }
+
+  start(): void {
+    this.#isRunning = true;
+    this.#parts.secret.onRotated = () => this.#onRotated();
+    // A handshake may have brought a rotation before this.
+    if (!this.#parts.secret.isSaved) this.#onRotated();
+    this.changed();
+  }
+
+  stop(): void {
+    this.#isRunning = false;
+    this.#parts.secret.onRotated = () => {};
+    for (const timer of [this.#retry, ...this.#deadlines]) timer?.cancel();
+  }
+
+  /** Call it when the nodes or the secret in metadata have changed, or the Raft leader. */
+  changed(): void {
+    if (!this.#isRunning) return;
+    const { metadata: { state }, secret, self } = this.#parts;
+    secret.learn(state.secret.rotation);
+    if (state.nodes.get(self.id)?.publicKey === self.publicKey) secret.markRegistered();
+    void this.#work();
+  }
+
+  /**
+   * Replaces the secret. Resolves when the old one, and all join tokens, are refused.
+   *
+   * @throws {UnavailableError | OutcomeUnknownError} without a majority.
+   * @throws {RejectedError} if a node has joined, left or restarted meanwhile.
+   */
+  async rotate(): Promise<RotatedSecret> {
+    const { isLive, metadata, random, secret } = this.#parts;
+    await metadata.refresh();
+    const passwords = await this.#passwordFingerprints();
+    this.#mustHaveNewest();
+    const { nodes, secret: { isDue } } = metadata.state;
+    const { earlier, exposedPasswords } = secret.history;
+    const history = {
+      earlier: [secret.secret, ...earlier].slice(0, EARLIER_SECRETS_MAX),
+      exposedPasswords: passwords.filter((each) => isDue || exposedPasswords.includes(each)),
+    };
+    const recipients = [...nodes.values()].map(({ publicKey = "" }) => publicKey);
+    const next = newKey(random), generation = secret.generation + 1;
+    const sealed = sealSecret(next, { recipients, random });
+    const rotation = encodeRotation(next, { generation, sealed, history });
+    await metadata.propose({ kind: "rotateSecret", generation, recipients, rotation });
+    return { generation, unreachableNodes: [...nodes.keys()].filter((id) => !isLive(id)) };
+  }
+
+  readonly endpoints: Endpoints = serve(SECRET_RPC, {
+    confirm: ({ proof, rotation }, { session }) => {
+      const { secret } = this.#parts;
+      secret.learn(rotation);
+      if (session === undefined || !isSameProof(proof, this.#proof("confirm", session))) {
+        throw new RejectedError("this node has another secret");
+      }
+      session.generation = secret.generation;
+      return this.#proof("confirmed", session);
+    },
+  });
+
+  #mustHaveNewest(): void {
+    const { metadata, secret } = this.#parts;
+    const { generation } = metadata.state.secret;
+    if (secret.generation >= generation) return;
+    throw new RejectedError(
+      `this node can't decrypt secret ${generation}: remove it, and add it again`,
+    );
+  }
+
+  #proof(purpose: "confirm" | "confirmed", { transcript }: SecretSession): Uint8Array {
+    return prove(ENCODER.encode(this.#parts.secret.secret), purpose, transcript);
+  }
+
+  /** ⛔ Whoever has connected with the old secret must not stay connected. */
+  #onRotated(): void {
+    const { clock, logger, peers, rpcServer, secret: { generation } } = this.#parts;
+    logger.log("info", "the nodes' secret was replaced", { generation });
+    const isOld = ({ session }: Hello) => session !== undefined && session.generation < generation;
+    const why = "It has not proved the new secret.";
+    rpcServer.disconnect((hello) => hello.purpose === "visit" && isOld(hello), why);
+    const deadline = clock.after(CONFIRM_TIMEOUT_MS, () => {
+      this.#deadlines.delete(deadline);
+      rpcServer.disconnect(isOld, why);
+      peers.disconnect(isOld, why);
+    });
+    this.#deadlines.add(deadline);
+    this.#mayBeExposed = true;
+    this.#confirmConnections();
+    void this.#work();
+  }
+
+  #confirmConnections(): void {
+    const { peers, secret } = this.#parts;
+    for (const node of peers.nodeIds()) {
+      const session = peers.isConnected(node) ? peers.helloOf(node)?.session : undefined;
+      const { generation, rotation } = secret;
+      if (session === undefined || session.generation >= generation) continue;
+      const expected = this.#proof("confirmed", session);
+      const request = { rotation, proof: this.#proof("confirm", session) };
+      SECRET_RPC.confirm.call(peers, node, request).then((proof) => {
+        if (isSameProof(proof, expected)) {
+          session.generation = Math.max(session.generation, generation);
+        }
+      }, () => {}); // It is asked again until the deadline.
+    }
+  }
+
+  get #mustRotate(): boolean {
+    return this.#parts.raft.isLeader && this.#parts.metadata.state.secret.isDue;
+  }
+
+  async #work(): Promise<void> {
+    if (this.#isBusy) return;
+    this.#isBusy = true;
+    const { clock, secret } = this.#parts;
+    const hasFailed = await this.#job.track(this.#finishRotation()).then(() => false, () => true);
+    if (this.#mayBeExposed) await this.#checkPasswords();
+    this.#isBusy = false;
+    const isDone = !hasFailed && !this.#mustRotate && secret.isSaved && !this.#mayBeExposed;
+    if (!this.#isRunning || (isDone && this.#deadlines.size === 0)) return;
+    this.#retry ??= clock.after(RETRY_MS, () => {
+      this.#retry = null;
+      this.#confirmConnections();
+      this.changed();
+    });
+  }
+
+  async #finishRotation(): Promise<void> {
+    const { secret } = this.#parts;
+    await undefined; // Raft may be applying a command.
+    if (this.#isRunning && this.#mustRotate) await this.rotate();
+    if (this.#isRunning && !secret.isSaved) await secret.save();
+    this.#mustHaveNewest();
+  }
+
+  async #checkPasswords(): Promise<void> {
+    const { secret } = this.#parts;
+    const isListed = secret.history.exposedPasswords.length > 0;
+    const own = isListed ? await this.#passwordFingerprints() : [];
+    this.#mayBeExposed = own.some((each) => secret.history.exposedPasswords.includes(each));
+    if (!this.#mayBeExposed) return this.#passwordJob.succeeded();
+    this.#passwordJob.failed(new Error("this node accepts a password that a removed node had"));
+  }
+
+  async #passwordFingerprints(): Promise<string[]> {
+    const keys = await this.#parts.passwords.keys();
+    return keys.map(({ serverKey }) => prove(serverKey, "fingerprint", []).toHex());
+  }
+}

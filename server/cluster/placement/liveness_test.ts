@@ -1,0 +1,213 @@
+import assert from "node:assert/strict";
+import { fake } from "../../../tests/helpers/fake.ts";
+import { SimClock } from "../../../tests/sim/world/mod.ts";
+import { type Command, MetadataState, type NodeInfo, openSegmentOf } from "../../metadata/mod.ts";
+import { creation, registration } from "../../../tests/helpers/metadata/mod.ts";
+import { Liveness, Placer, RaftLeadership, UNREACHABLE_MS } from "./mod.ts";
+
+const CONFIG = { failoverMs: 1000, repairAfterMs: 60_000 };
+
+/**
+ * Node 1 of `size` nodes. `heardMs` says when the others were heard, and `goneMs` since when they take no new
+ * segments.
+ */
+class Group {
+  readonly clock = new SimClock();
+  readonly state = new MetadataState();
+  readonly heardMs: Map<number, number> = new Map();
+  readonly goneMs: Map<number, number> = new Map();
+  readonly disconnectedMs: Map<number, number> = new Map();
+  readonly calledMs: Map<number, number> = new Map();
+  readonly stalledMs: Map<number, number> = new Map();
+  /** With which node epoch a node runs, if not with the registered one. */
+  readonly nodeEpochs: Map<number, string> = new Map();
+  readonly own = { isLeaving: false, isDiskFull: false };
+  readonly liveness: Liveness;
+  readonly placer: Placer;
+
+  /** @param heardWithinMs How long a silent node still counts as heard. */
+  constructor(size: number, { heardWithinMs = 1000 } = {}) {
+    for (let id = 1; id <= size; id++) {
+      this.apply(registration(id));
+      this.heardMs.set(id, 0);
+    }
+    const failoverAtMs = (node?: NodeInfo) => this.goneMs.get(node?.id ?? 0) ?? Infinity;
+    const hadContact = (id: number, withinMs = heardWithinMs) =>
+      this.clock.nowMs() - this.heardMs.get(id)! < withinMs;
+    this.liveness = new Liveness({
+      nodeId: 1,
+      metadata: () => this.state,
+      peers: {
+        hadContact,
+        isConnected: hadContact,
+        isConnectedTo: (id, nodeEpoch) =>
+          hadContact(id) && nodeEpoch === (this.nodeEpochs.get(id) ?? nodeEpoch),
+        lastContactMs: (id: number) => this.heardMs.get(id)!,
+        lastCalledMs: (id: number) => this.calledMs.get(id) ?? this.heardMs.get(id)!,
+        disconnectedSinceMs: (id: number) => this.disconnectedMs.get(id) ?? Infinity,
+      },
+      raft: { stalledMs: (id: number) => this.stalledMs.get(id) ?? 0 },
+      unavailableNodes: {
+        isEmpty: false,
+        has: (node) => this.goneMs.has(node.id),
+        failoverAtMs,
+      },
+      own: this.own,
+      clock: this.clock,
+      config: CONFIG,
+    });
+    this.placer = new Placer({
+      metadata: () => this.state,
+      liveness: this.liveness,
+      volumes: { of: () => undefined },
+    });
+  }
+
+  apply(command: Command): void {
+    assert.ok(this.state.apply(command, []).ok);
+  }
+}
+
+Deno.test("Liveness counts a silent node as lost only after a while", async () => {
+  const { clock, heardMs, liveness } = new Group(3);
+  await clock.runFor(900);
+  heardMs.set(2, clock.nowMs());
+  await clock.runFor(200);
+  assert.deepEqual([1, 2, 3].filter((id) => liveness.isLive(id)), [1, 2]);
+  assert.equal(liveness.usableMsLeft(1), Infinity);
+  assert.equal(liveness.isLost(3), false);
+  await clock.runFor(CONFIG.repairAfterMs);
+  assert.deepEqual([1, 2, 3].filter((id) => liveness.isLost(id)), [2, 3]);
+});
+
+Deno.test("Liveness.availableNodes() leaves out a node that stands still, though it counts as heard", async () => {
+  const { clock, heardMs, liveness } = new Group(3, { heardWithinMs: 2 * CONFIG.failoverMs });
+  await clock.runFor(CONFIG.failoverMs - 1);
+  heardMs.set(2, clock.nowMs());
+  assert.deepEqual(liveness.availableNodes(), [1, 2, 3]);
+  await clock.runFor(1);
+  assert.deepEqual(liveness.availableNodes(), [1, 2]);
+  assert.ok(liveness.isLive(3));
+});
+
+Deno.test("Liveness lets others take over from a node that can connect, but can't be reached", async () => {
+  const { clock, disconnectedMs, heardMs, liveness } = new Group(3);
+  await clock.runFor(5000);
+  heardMs.set(2, clock.nowMs());
+  assert.equal(liveness.usableMsLeft(2), UNREACHABLE_MS);
+  disconnectedMs.set(2, clock.nowMs() - UNREACHABLE_MS + 100);
+  assert.equal(liveness.usableMsLeft(2), 100);
+  assert.equal(liveness.isLost(2), false);
+  assert.deepEqual([liveness.silentMs(2), liveness.absentMs(2)], [0, UNREACHABLE_MS - 100]);
+  await clock.runFor(CONFIG.repairAfterMs);
+  heardMs.set(2, clock.nowMs());
+  assert.equal(liveness.isLost(2), true, "it gets no records");
+  disconnectedMs.delete(2);
+  assert.equal(liveness.isLost(2), false);
+});
+
+Deno.test("Liveness lets others take over from a node that can be reached, but can't connect", async () => {
+  const { calledMs, clock, heardMs, liveness } = new Group(3);
+  calledMs.set(2, -Infinity);
+  await clock.runFor(UNREACHABLE_MS - 100);
+  heardMs.set(2, clock.nowMs());
+  assert.equal(liveness.usableMsLeft(2), 100);
+  assert.deepEqual(liveness.availableNodes(), [1, 2]);
+  await clock.runFor(100);
+  assert.deepEqual(liveness.availableNodes(), [1], "it would lose each new segment at once");
+  heardMs.set(2, clock.nowMs());
+  calledMs.set(2, clock.nowMs());
+  assert.equal(liveness.usableMsLeft(2), UNREACHABLE_MS);
+});
+
+Deno.test("Liveness lets others take over from a node that answers, but confirms nothing to Raft", () => {
+  const { liveness, stalledMs } = new Group(3);
+  stalledMs.set(2, UNREACHABLE_MS - 100);
+  assert.equal(liveness.usableMsLeft(2), 100);
+  stalledMs.set(2, UNREACHABLE_MS);
+  assert.deepEqual(liveness.availableNodes(), [1, 3]);
+});
+
+Deno.test("Liveness.isClusterDiskFull() is true only if enough nodes are live and no majority has room", () => {
+  const { goneMs, heardMs, liveness, own } = new Group(3);
+  goneMs.set(2, 0);
+  assert.equal(liveness.isClusterDiskFull(3), false);
+  own.isDiskFull = true;
+  assert.equal(liveness.isClusterDiskFull(3), true);
+  heardMs.set(2, -5000);
+  heardMs.set(3, -5000);
+  assert.equal(liveness.isClusterDiskFull(3), false, "too few are live to know");
+});
+
+Deno.test("Placer gives the next segment to the next available node, not to one that stops", () => {
+  const { goneMs, placer, state } = new Group(4);
+  const [first] = placer.placeFirst({ name: "t", partitions: 1, replicationFactor: 3 });
+  assert.equal(first!.leader, 1);
+  state.apply(creation(first!.replicas), []);
+  goneMs.set(2, 0);
+  const info = state.partitions.get("t")!;
+  assert.equal(openSegmentOf(info).leader, 1);
+  assert.deepEqual(placer.placeNext(info), { leader: 3, replicas: [3, 4, 1] });
+  assert.deepEqual(placer.placeNext(info, 4), { leader: 4, replicas: [4, 1, 3] });
+  assert.deepEqual(placer.placeNext(info, 2), { leader: 3, replicas: [3, 4, 1] }, "it stops, too");
+});
+
+Deno.test("Placer gives a recovered partition to another node, though its leader is available", () => {
+  const { placer, state } = new Group(3);
+  const partition = { leader: 2, replicas: [1, 2, 3] };
+  state.apply(creation([1, 2, 3], { topic: "wide", partitions: [partition, partition] }), []);
+  state.apply(creation([1, 2, 3], { topic: "$internal", partitions: [partition] }), []);
+  for (const info of state.partitions.values()) {
+    const { leader, replicas } = placer.placeMany()(info);
+    assert.notEqual(leader, 2, info.name);
+    assert.equal(replicas.length, 3);
+  }
+  const alone = new Group(1);
+  alone.state.apply(creation([1]), []);
+  assert.equal(alone.placer.placeMany()(alone.state.partitions.get("t")!).leader, 1);
+});
+
+Deno.test("RaftLeadership steps down for a node that refuses this one, but not too often", async () => {
+  const clock = new SimClock();
+  const heirs: number[] = [];
+  const raft = {
+    status: { role: "leader" as const, config: { voters: [1, 2] } },
+    transferLeadership: (id: number) => Promise.resolve(void heirs.push(id)),
+  };
+  const leadership = new RaftLeadership({
+    nodeId: 1,
+    raft: fake(raft),
+    availableNodes: () => [1, 2, 3],
+    clock,
+  });
+  await leadership.stepDownIfRejected();
+  await leadership.stepDownIfRejected();
+  assert.deepEqual(heirs, [2]);
+  await clock.runFor(30_000);
+  await leadership.stepDownIfRejected();
+  assert.deepEqual(heirs, [2, 2]);
+});
+
+Deno.test("Liveness.availableNodes() returns this node and those that are connected, were heard recently and stay", () => {
+  const { goneMs, heardMs, liveness, own, state } = new Group(3);
+  assert.deepEqual(liveness.availableNodes(), [1, 2, 3]);
+  goneMs.set(3, 0);
+  assert.deepEqual(liveness.availableNodes(), [1, 2]);
+  goneMs.clear();
+  state.draining.add(2);
+  assert.deepEqual(liveness.availableNodes(), [1, 3]);
+  for (const id of [1, 3]) state.draining.add(id);
+  assert.deepEqual(liveness.availableNodes(), [1, 2, 3], "drained nodes are better than none");
+  own.isLeaving = true;
+  assert.deepEqual(liveness.availableNodes(), [2, 3]);
+  for (const id of [2, 3]) heardMs.set(id, -5000);
+  assert.deepEqual(liveness.availableNodes(), [1], "there is no other");
+});
+
+Deno.test("Liveness.availableNodes() returns a restarted node only once its new node epoch is registered", () => {
+  const group = new Group(3);
+  group.nodeEpochs.set(2, "next");
+  assert.deepEqual(group.liveness.availableNodes(), [1, 3]);
+  group.apply(registration(2, { nodeEpoch: "next" }));
+  assert.deepEqual(group.liveness.availableNodes(), [1, 2, 3]);
+});

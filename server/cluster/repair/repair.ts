@@ -1,0 +1,341 @@
+/**
+ * Keeps every sealed segment on as many nodes as it should be, moves segments to better nodes, and removes drained
+ * nodes. Runs on the Raft leader's node (spec/DESIGN.md §6, "Repair"; §7, "Remove").
+ *
+ * @module
+ */
+
+import type { RaftNode } from "../../../raft/mod.ts";
+import type { Clock, Logger, Random, Timer } from "../../../world/mod.ts";
+import {
+  type BackgroundJob,
+  type BackgroundJobs,
+  REQUEST_TIMEOUT_MS,
+  segmentSubject,
+} from "../../common/mod.ts";
+import type { Change, Metadata } from "../../metadata/mod.ts";
+import type { Topology } from "../placement/mod.ts";
+import { CallTimeoutError } from "../../rpc/mod.ts";
+import { BUCKET } from "../../replication/mod.ts";
+import { counter, defineRowMetrics, gauge, type Metrics } from "../../metrics/mod.ts";
+import { NodeSlots } from "./node_slots.ts";
+import { Rebalancer, type RebalanceReport, type RebalancerParts } from "./rebalancer.ts";
+import { hasSealed, RepairList } from "./repair_list.ts";
+import type { RepairView } from "./repair_plan.ts";
+import type { CopyStep, RepairStep } from "./repair_step.ts";
+import { CopyPostponedError, type RepairLink, StepRunner } from "./step_runner.ts";
+
+/** How often repair looks for work, milliseconds. */
+const CHECK_MS = 1000;
+/** The pause before repair goes on with a long list of segments, milliseconds. */
+const LIST_PAUSE_MS = 10;
+/** Repair steps of the whole cluster at the same time. Below 128 nodes, the limits of `node_slots.ts` come first. */
+const STEPS_MAX = 256;
+/** After a copy from the bucket has failed, other sources come first for so long, milliseconds. */
+const BUCKET_AVOIDED_MS = 60_000;
+/** How long repair waits for a zone whose nodes are all silent, milliseconds. */
+export const ZONE_WAIT_MS = 3_600_000;
+
+/** What a repair is made from. */
+export interface RepairParts extends Pick<RepairView, "isLive" | "isLost"> {
+  random: Random;
+  nodeId: number;
+  raft: RaftNode;
+  metadata: Metadata;
+  link: RepairLink;
+  topology: () => Topology;
+  /** See `Liveness.absentMs`. */
+  absentMs: (node: number) => number;
+  moves: Pick<RebalancerParts, "availableNodes" | "bounds" | "everyMs" | "moveBytesPerSecond">;
+  hasBucket?: boolean;
+  jobs: BackgroundJobs;
+  clock: Clock;
+  logger: Logger;
+}
+
+/** The counters of repair. Moves count, too. */
+export interface RepairProgress {
+  running: number;
+  copied: number;
+  dropped: number;
+  failed: number;
+}
+
+/** One per node. It acts only on the Raft leader's node. */
+export class Repair {
+  readonly #parts: RepairParts;
+  /**
+   * In the order of priority. ⛔ The way back from the bucket comes last: it may take days, and the replicas of a lost
+   * node must not wait for that.
+   */
+  readonly #lists = [
+    new RepairList("lastReplica"),
+    new RepairList("ordinary"),
+    new RepairList("raised"),
+  ];
+  readonly #rebalancer: Rebalancer;
+  readonly #runner: StepRunner;
+  readonly #slots = new NodeSlots();
+  /** The segments of the running steps. */
+  readonly #running: Set<string> = new Set();
+  /** Its subjects are segments. */
+  readonly #job: BackgroundJob;
+  readonly #removalJob: BackgroundJob;
+  #listTimer: Timer | null = null;
+  #failed = 0;
+  #bucketFailedMs = -Infinity;
+  #isRemoving = false;
+  #isStopped = false;
+  readonly metrics: Metrics = [
+    defineRowMetrics({ rows: () => [this.progress] }, {
+      walrus_repairs_in_progress: gauge(
+        "Replica copies and deletions in progress. The Raft leader runs all of the cluster.",
+        (p) => p.running,
+      ),
+      walrus_repair_copied_replicas_total: counter("Segment replicas copied.", (p) => p.copied),
+      walrus_repair_deleted_replicas_total: counter("Excess replicas deleted.", (p) => p.dropped),
+      walrus_repair_failures_total: counter("Failed repairs. They are retried.", (p) => p.failed),
+    }),
+    defineRowMetrics({ rows: () => [this.rebalance] }, {
+      walrus_rebalance_moves_in_progress: gauge("Segment replicas being moved.", (r) => r.running),
+      walrus_rebalance_moves_pending: gauge("Planned moves not yet begun.", (r) => r.planned),
+      walrus_rebalance_moves_total: counter("Replicas moved to another node.", (r) => r.moved),
+      walrus_rebalance_moved_bytes_total: counter("Bytes copied for moves.", (r) => r.movedBytes),
+      walrus_rebalance_imbalance_ratio: gauge(
+        "1 minus the disk usage of the emptiest node divided by that of the fullest.",
+        (r) => r.imbalance,
+      ),
+    }),
+  ];
+
+  constructor(parts: RepairParts) {
+    this.#parts = parts;
+    // `check` fails already for missing replicas, and for a node that is being removed. These notes add the reason.
+    this.#job = parts.jobs.register({
+      name: "repair",
+      impact: "replicas are not copied or dropped",
+      advice: "It is retried. Usually a disk is full, or the source is damaged",
+      severity: "note",
+    });
+    this.#removalJob = parts.jobs.register({
+      name: "node-removal",
+      impact: "a drained node can't leave the cluster",
+      advice: "Start or remove the nodes that are down",
+      severity: "note",
+    });
+    if (parts.hasBucket) this.#lists.push(new RepairList("released"));
+    const shared = { ...parts, ...parts.moves, view: () => this.#view() };
+    this.#runner = new StepRunner({ ...shared, isActive: () => this.#isActive });
+    this.#rebalancer = new Rebalancer({ ...shared, onPlanned: () => this.#startSteps() });
+  }
+
+  start(): void {
+    this.#job.every(CHECK_MS, () => this.#check());
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#listTimer?.cancel();
+    this.#job.stop();
+    this.#removalJob.stop();
+    this.#rebalancer.job.stop();
+    this.#rebalancer.reset();
+    this.#runner.stop();
+  }
+
+  /**
+   * Metadata changed; `null`: anything may have. It is also `null` when this node begins or ceases to lead Raft. While
+   * another node leads, changes aren't collected: the list would grow with every partition that ever existed.
+   */
+  changed(change: Change | null): void {
+    const { metadata, raft } = this.#parts;
+    if (change !== null) {
+      if (!raft.isLeader || change.kind !== "partition") return;
+      // Only sealed segments are repaired. Thousands of partitions without any may be created or deleted at once.
+      if (!hasSealed(metadata.state.partitions.get(change.partition))) return;
+    }
+    for (const list of this.#lists) list.changed(change);
+  }
+
+  get progress(): RepairProgress {
+    const { copied, dropped } = this.#runner.counts;
+    return { running: this.#running.size, copied, dropped, failed: this.#failed };
+  }
+
+  /** The state of rebalancing. */
+  get rebalance(): RebalanceReport {
+    const { moved, movedBytes } = this.#runner.counts;
+    return { ...this.#rebalancer.report, moved, movedBytes };
+  }
+
+  get #isActive(): boolean {
+    return !this.#isStopped && this.#parts.raft.isLeader;
+  }
+
+  #check(): void {
+    if (!this.#parts.raft.isLeader) {
+      this.#job.retain(() => false);
+      this.#rebalancer.reset();
+      return this.#removalJob.reset();
+    }
+    this.#rebalancer.check();
+    this.#startSteps();
+    let failed: Set<string> | undefined;
+    this.#job.retain((subject) => {
+      failed ??= new Set(this.#lists.flatMap((list) => [...list.failures()].map(segmentSubject)));
+      return failed.has(subject);
+    });
+    if (!this.#isRemoving) this.#removeDrained();
+  }
+
+  #view(): RepairView {
+    const { clock, hasBucket, isLive, isLost, topology } = this.#parts;
+    const isFailing = clock.nowMs() - this.#bucketFailedMs < BUCKET_AVOIDED_MS;
+    const bucket = hasBucket ? isFailing ? "failing" : "good" : undefined;
+    return { isLive, isLost, isAwaited: (id) => this.#isAwaited(id), topology: topology(), bucket };
+  }
+
+  #isAwaited(node: number): boolean {
+    const { absentMs, isLive, metadata: { state: { nodes } } } = this.#parts;
+    const zone = nodes.get(node)?.zone;
+    return zone !== undefined && absentMs(node) < ZONE_WAIT_MS &&
+      nodes.values().every((other) => other.zone !== zone || !isLive(other.id));
+  }
+
+  /** Fills the free slots: with repairs first, then with moves. */
+  #startSteps(): void {
+    if (!this.#isActive) return;
+    const { clock, metadata } = this.#parts, slots = this.#slots, view = this.#view();
+    const isRunning = (target: Pick<RepairStep, "partition" | "segment">) =>
+      this.#running.has(segmentSubject(target));
+    for (const list of this.#lists) {
+      const limit = STEPS_MAX - this.#running.size;
+      const limits = { limit, nowMs: clock.nowMs(), slots, isRunning };
+      for (const step of list.steps(metadata.state, view, limits)) this.#repair(step, list);
+      // A change of the nodes makes all lists long. One of them is enough for a turn.
+      if (list.hasUnchecked) break;
+    }
+    for (const step of this.#rebalancer.take(slots, isRunning)) this.#move(step);
+    if (!this.#lists.some(({ hasUnchecked }) => hasUnchecked)) return;
+    this.#listTimer ??= clock.after(LIST_PAUSE_MS, () => {
+      this.#listTimer = null;
+      this.#startSteps();
+    });
+  }
+
+  async #repair(step: RepairStep, list: RepairList): Promise<void> {
+    try {
+      await this.#run(step, { job: this.#job, subject: segmentSubject(step) });
+    } catch (error) {
+      // A failed repair waits for the next check.
+      const isSlow = error instanceof CallTimeoutError;
+      const { clock, random } = this.#parts;
+      return list.failed(step, { nowMs: clock.nowMs(), isSlow, random });
+    }
+    list.done(step);
+    // Start the next repair at once. Otherwise it would take minutes to remove a node with a thousand small segments.
+    this.#startSteps();
+  }
+
+  async #move(step: CopyStep): Promise<void> {
+    const tracking = { job: this.#rebalancer.job, subject: `node ${step.node}` };
+    const isDone = await this.#run(step, tracking).then(() => true, () => false);
+    this.#rebalancer.ended(step, { isDone });
+    if (isDone) this.#startSteps();
+  }
+
+  /** Runs a step that occupies its slots, and releases them. */
+  async #run(
+    step: RepairStep,
+    { job, subject }: { job: BackgroundJob; subject: string },
+  ): Promise<void> {
+    this.#running.add(segmentSubject(step));
+    try {
+      await job.track(this.#runner.run(step, () => job.progressed()), subject);
+    } catch (error) {
+      if (step.kind !== "drop" && step.from === BUCKET && !(error instanceof CopyPostponedError)) {
+        this.#bucketFailedMs = this.#parts.clock.nowMs();
+      }
+      this.#failed++;
+      throw error;
+    } finally {
+      this.#running.delete(segmentSubject(step));
+      this.#slots.release(step);
+    }
+  }
+
+  /** A drained node without replicas first loses its vote, then leaves metadata, then Raft's configuration. */
+  async #removeDrained(): Promise<void> {
+    const { metadata } = this.#parts, job = this.#removalJob;
+    this.#isRemoving = true;
+    await job.run(() => this.#removeUnregistered());
+    job.retain((subject) => [...metadata.state.draining].some((id) => subject === `node ${id}`));
+    for (const id of metadata.state.draining) {
+      if (await this.#holdsAnything(id)) continue;
+      // If one node can't be removed before another one is gone, it must not block that one.
+      await job.run(() => this.#removeOne(id), `node ${id}`);
+    }
+    this.#isRemoving = false;
+  }
+
+  async #removeUnregistered(): Promise<void> {
+    const { logger, metadata, raft } = this.#parts;
+    const timeoutMs = REQUEST_TIMEOUT_MS;
+    // A joining node is registered in metadata before Raft knows it. So a member of Raft that isn't registered was
+    // removed. That happened at least one check ago, so the node has had time to learn of it.
+    //
+    // ⛔ Refresh metadata first. Raft's configuration is the newest one in the log. But a leader that was just
+    // elected may have applied little of the log, and may not know any node yet.
+    if (this.#unregisteredMembers().length > 0) await metadata.refresh();
+    for (const id of this.#unregisteredMembers()) {
+      await raft.removeNode(id, { timeoutMs });
+      logger.log("info", "node removed", { removed: id });
+    }
+  }
+
+  async #removeOne(id: number): Promise<void> {
+    if (id === this.#parts.nodeId) return await this.#transferRaftAway();
+    await this.#demoteToLearner(id);
+    await this.#parts.metadata.propose({ kind: "removeNode", id });
+  }
+
+  /**
+   * ⛔ A node stops as soon as it learns that it was removed. By then no majority may need its vote: of two nodes, the
+   * other one could never commit anything again. It stays as a learner, so that it does learn of its removal.
+   */
+  async #demoteToLearner(id: number): Promise<void> {
+    const { raft } = this.#parts;
+    const timeoutMs = REQUEST_TIMEOUT_MS;
+    if (raft.status.config.voters.includes(id)) await raft.removeNode(id, { timeoutMs });
+    await raft.addLearner(id, { timeoutMs });
+  }
+
+  /** Members of Raft that are not in this node's metadata. */
+  #unregisteredMembers(): number[] {
+    const { metadata, raft } = this.#parts;
+    const { voters, learners } = raft.status.config;
+    return [...voters, ...learners].filter((id) => !metadata.state.nodes.has(id));
+  }
+
+  /** A Raft leader that is to be removed hands over the lead, so that another node removes it. */
+  async #transferRaftAway(): Promise<void> {
+    const { metadata, raft, isLive } = this.#parts;
+    const { draining } = metadata.state;
+    const successor = raft.status.config.voters.find((voter) =>
+      !draining.has(voter) && isLive(voter)
+    );
+    if (successor !== undefined) {
+      await raft.transferLeadership(successor, { timeoutMs: REQUEST_TIMEOUT_MS });
+    }
+  }
+
+  /** Looks at the partitions in turns with other work. `removeNode` checks it again. */
+  async #holdsAnything(id: number): Promise<boolean> {
+    const { clock, metadata } = this.#parts;
+    let isFound = false;
+    await clock.turns.forEach(metadata.state.partitions.values(), ({ segments }) => {
+      isFound ||= segments.some(({ replicas }) => replicas.includes(id));
+    });
+    return isFound;
+  }
+}

@@ -1,0 +1,46 @@
+import assert from "node:assert/strict";
+import { fake } from "../../../tests/helpers/fake.ts";
+import { loopbackPeers } from "../../../tests/helpers/rpc/mod.ts";
+import { SimClock } from "../../../tests/sim/world/mod.ts";
+import { Backup, type BackupParts } from "./backup.ts";
+import { BACKUP_RPC } from "./backup_calls.ts";
+import type { ObjectPlan } from "./object_builder.ts";
+
+const MB = 1e6;
+
+/**
+ * Has a node read 500 records of 2 MB at this pace, while clients append so fast. Returns its rate, which the last read must
+ * have been given, too. All are MB/s.
+ */
+async function rateOf({ appended, asked }: { appended: number; asked: number }): Promise<number> {
+  const clock = new SimClock();
+  const locate = (from: number) => Promise.resolve({ to: from + 1, lengthBytes: 2 * MB });
+  let spreadMs = 0;
+  const backup = new Backup(fake<BackupParts>({
+    ...{ clock, nodeId: 1, nodeEpoch: crypto.randomUUID(), folder: "c" },
+    logs: { get: () => ({ endPosition: 500, damage: [], locate }) },
+    buildObject: async ({ steps }: ObjectPlan) => {
+      for await (const [step] of steps) if (step && "frames" in step) spreadMs = step.spreadMs!;
+    },
+    meter: { peakBytesPerSecond: appended * MB },
+  }));
+  const peers = loopbackPeers(() => backup.endpoints);
+  const id = { partition: "t", topicEpoch: 1, segment: 1, baseOffset: 0, generation: 0 };
+  const startMs = clock.nowMs();
+  await clock.settle(
+    BACKUP_RPC.upload.call(peers, 1, {
+      ...{ object: { kind: "piece" }, ranges: [{ ...id, from: 0, to: 500 }] },
+      folder: "cluster",
+      pace: { key: "", bytesPerSecond: asked * MB },
+    }),
+  );
+  const rate = Math.round(1e6 / (clock.nowMs() - startMs));
+  assert.equal(Math.round(2000 / spreadMs), rate);
+  return rate;
+}
+
+Deno.test("Backup reads as fast as it is asked to, up to 100 MB/s or twice what clients append", async () => {
+  assert.equal(await rateOf({ asked: 20, appended: 0 }), 20);
+  assert.equal(await rateOf({ asked: 500, appended: 30 }), 100);
+  assert.equal(await rateOf({ asked: 500, appended: 80 }), 160);
+});

@@ -1,0 +1,425 @@
+/**
+ * Finds out what the bucket lacks of a restore point. It only reads; `verifier.ts` decides when, and repairs.
+ *
+ * | objects | what one inspection checks |
+ * | ------- | -------------------------- |
+ * | the restore point and its snapshot | all bytes |
+ * | segments | each one is listed, readable and long enough |
+ * | folded ranges | all bytes of the manifest, and its segments as above |
+ * | tail objects | their indexes cover the other segments without a gap. An unchanged object's index is read only once |
+ * | a random sample of both | the checksums of its blocks. The sample of a small backup is the whole backup |
+ *
+ * @module
+ */
+
+import { listObjects, MalformedError, type ObjectInfo } from "../../../world/mod.ts";
+import { BoundedMap, forEachConcurrently } from "../../common/mod.ts";
+import { isFolded, type PartitionInfo, type SegmentInfo, segmentOf } from "../../metadata/mod.ts";
+import type { FolderContext } from "./backup_calls.ts";
+import { reportConflict } from "./claims.ts";
+import {
+  type Block,
+  type Piece,
+  readBlocks,
+  readSegmentIndex,
+  readTailIndex,
+  ReplacedObjectError,
+} from "./data_object.ts";
+import { FoldedLogs } from "./folded_logs.ts";
+import { type Folded, manifestObjectOf, readRange } from "./manifest.ts";
+import { readChecksum } from "./restore_point.ts";
+import type { RestorePointPartition } from "./restore_point_types.ts";
+import {
+  parseManifestName,
+  parseSegmentObjectName,
+  parseTailName,
+  type SegmentId,
+  segmentIdOf,
+  segmentObjectName,
+} from "./names.ts";
+import { isUnusable } from "./object_check.ts";
+import { SCAN_LIMIT } from "./scan_store.ts";
+import { listEntries, listUnfolded } from "./segment_listing.ts";
+import type { Surveyed } from "./survey.ts";
+import { gapsIn, infoOf } from "./sweep.ts";
+import { Upload } from "./uploads.ts";
+
+/** The sample ends when it has read this many bytes. */
+const SAMPLE_BYTES_MAX = 8 * 1024 * 1024;
+/** Blocks that one request reads. The sample has one such run of each object. */
+const BLOCKS_PER_READ = 4;
+/** Maximum number of damaged objects that are remembered, and of missing objects that one inspection looks for. */
+const CORRUPT_OBJECTS_MAX = 1000;
+/** Folded ranges that are checked at the same time. More would keep their lists until they reach the old generation. */
+const RANGE_CONCURRENCY = 2;
+
+/** A restore point that this planner has written. */
+export interface VerificationTarget {
+  readonly indexBefore: number;
+  /** Its own object, and that of its snapshot, each with the checksum at its end. */
+  readonly objects: readonly { name: string; checksum: string }[];
+  /** The segments that had no object then. */
+  readonly surveyed: readonly Surveyed[];
+  readonly partitions: ReadonlyMap<string, RestorePointPartition>;
+}
+
+/** What the bucket lacks. */
+export interface Findings {
+  /** Of {@link VerificationTarget.objects}. */
+  readonly objects: string[];
+  /** Segments that count as stored, and have replicas. */
+  readonly stored: SegmentId[];
+  /** The objects of such segments that are intact, and differ from the uploaded ones. No upload overwrites them. */
+  readonly replaced: string[];
+  /** Ranges of the other segments. */
+  readonly gaps: Upload[];
+  /** The objects of offloaded segments. No node has their records. */
+  readonly missing: string[];
+}
+
+/** The state that the inspections of one planner share. */
+export class Inspector {
+  /** Segments that no node can read. Restore points are written without them, and `check` reports them separately. */
+  readonly lost: WeakSet<SegmentInfo> = new WeakSet();
+  /** New tail objects, which a list may still lack. */
+  readonly unlisted: Set<string> = new Set();
+  readonly #context: FolderContext;
+  readonly #signal: AbortSignal;
+  /** Objects that each inspection reads again, with the first block of the run that failed. `null`: all blocks. */
+  readonly #damaged = new BoundedMap<string, number | null>(CORRUPT_OBJECTS_MAX);
+  /** Those of them that were replaced with another valid object. */
+  readonly #replaced: Set<string> = new Set();
+  /** The tail objects in `#covered`, each with its {@link versionOf}. `null`: it wasn't listed yet. */
+  readonly #indexed: Map<string, string | null> = new Map();
+  /** The positions that tail objects have, by {@link keyOf}: in order, and not adjacent. */
+  readonly #covered: Map<string, [from: number, to: number][]> = new Map();
+
+  constructor(context: FolderContext, signal: AbortSignal) {
+    this.#context = context;
+    this.#signal = signal;
+    // A sample would hardly find them again.
+    for (const name of context.metadata.state.backup.missing) {
+      if (parseManifestName(name) === null) this.#damaged.set(name, null);
+    }
+  }
+
+  /** Whether the object had a wrong checksum when it was read last. */
+  isDamaged(name: string): boolean {
+    return this.#damaged.has(name);
+  }
+
+  /**
+   * Inspects the bucket once. A sweep that runs meanwhile can cause findings that a second inspection doesn't have.
+   *
+   * @throws {ObjectStoreError} if the bucket can't be read.
+   * @throws {RejectedError} if an object has the records of another one.
+   */
+  async inspect(point: VerificationTarget): Promise<Findings> {
+    const findings: Findings = { objects: [], stored: [], replaced: [], gaps: [], missing: [] };
+    for (const { checksum, name } of point.objects) {
+      const found = await unlessUnusable(readChecksum(this.#context, name));
+      if (found !== checksum) findings.objects.push(name);
+    }
+    const sample = new Sample(this.#context);
+    const tails = await this.#listTails(sample), listed = await this.#listSegments(sample);
+    const absent = await this.#listRanges(sample);
+    await this.#readSample(sample);
+    await this.#indexTails(tails);
+    await this.#findStored(listed, findings);
+    await this.#findFolded(absent, findings);
+    await this.#findGaps(point, findings);
+    if (findings.gaps.length === 0) return findings;
+    // A sweep may replace listed objects with reduced copies for a long time, so a second inspection would miss others.
+    await this.#addTails(await this.#listTails(new Sample(this.#context)));
+    findings.gaps.length = 0;
+    await this.#findGaps(point, findings);
+    return findings;
+  }
+
+  /** Returns the {@link versionOf} each readable tail object. */
+  async #listTails(sample: Sample): Promise<Map<string, string | null>> {
+    const { folder, store } = this.#context;
+    const tails = new Map<string, string | null>([...this.unlisted].map((name) => [name, null]));
+    for await (const object of listObjects(store, `${folder}/tail/`)) {
+      const { name } = object, version = versionOf(object);
+      this.unlisted.delete(name);
+      tails.delete(name);
+      if (object.isArchived || parseTailName(name) === null) continue;
+      tails.set(name, version);
+      // Somebody has replaced it.
+      if ((this.#indexed.get(name) ?? version) !== version) this.#damaged.set(name, null);
+      sample.offer(name);
+    }
+    return tails;
+  }
+
+  /** Returns the segments whose objects are listed. After a restore or a move, some are in earlier folders. */
+  async #listSegments(sample: Sample): Promise<WeakSet<SegmentInfo>> {
+    const { clock, folder: own, metadata, store } = this.#context;
+    const folders = new Set([own]), listed = new WeakSet<SegmentInfo>();
+    await clock.turns.forEach(
+      metadata.state.partitions.values(),
+      ({ segments }) => segments.forEach(({ stored }) => folders.add(stored ?? own)),
+    );
+    for (const folder of folders) {
+      await listUnfolded({ store, folder }, metadata.state.partitions.values(), (object) => {
+        this.#signal.throwIfAborted();
+        const id = parseSegmentObjectName(object.name), segment = id && infoOf(metadata.state, id);
+        if (!segment || (segment.stored ?? own) !== folder || !mayHold(object, segment)) return;
+        listed.add(segment);
+        sample.offer(object.name);
+      });
+    }
+    return listed;
+  }
+
+  /** Returns the names of the manifests and the folded segments that the bucket lacks. It holds a few ranges at a time. */
+  async #listRanges(sample: Sample): Promise<string[]> {
+    const absent: string[] = [];
+    const ranges = this.#context.metadata.state.partitions.values().flatMap((partition) =>
+      partition.segments.filter(isFolded).map((range) => ({ partition, range }))
+    );
+    await forEachConcurrently(ranges, async (folded) => {
+      this.#signal.throwIfAborted();
+      if (absent.length < CORRUPT_OBJECTS_MAX) absent.push(...await this.#absentOf(folded, sample));
+    }, { concurrency: RANGE_CONCURRENCY });
+    return absent;
+  }
+
+  async #absentOf(folded: Folded, sample: Sample): Promise<string[]> {
+    const { clock, store } = this.#context, { partition, range } = folded;
+    const folder = range.stored!, absent: string[] = [];
+    const segments = await unlessUnusable(readRange(this.#context, folded));
+    if (segments === null) return [manifestObjectOf(folded, folder).name];
+    const last = segments.withNumber(range.manifest.lastNumber)!;
+    const listed = await listEntries({ store, folder }, { partition, from: range.number, last });
+    await clock.turns.next("background");
+    for (const segment of segments.all()) {
+      const name = segmentObjectName(folder, segmentIdOf(partition, segment));
+      // A list may lack the newest objects.
+      if (mayHold(listed.get(name) ?? await store.head(name), segment)) sample.offer(name);
+      else absent.push(name);
+    }
+    return absent;
+  }
+
+  /** Adds those of the absent and the damaged objects that a folded range still needs. */
+  async #findFolded(absent: readonly string[], { missing }: Findings): Promise<void> {
+    const { state } = this.#context.metadata, logs = new FoldedLogs(this.#context, state);
+    for (const name of new Set([...absent, ...this.#damaged.keys()])) {
+      if (missing.length >= CORRUPT_OBJECTS_MAX) return;
+      const manifest = parseManifestName(name), id = parseSegmentObjectName(name);
+      const folder = manifest === null
+        ? id && (await logs.find(id))?.stored
+        : state.partitions.get(manifest.partition)?.segments
+          .find(({ sha256 }) => sha256 === manifest.sha256)?.stored;
+      if (folder && name.startsWith(`${folder}/`)) missing.push(name);
+    }
+  }
+
+  async #readSample({ names }: Sample): Promise<void> {
+    this.#replaced.clear();
+    await forEachConcurrently([...this.#damaged], async ([name, at]) => {
+      await this.#readObject(name, at);
+    }, SCAN_LIMIT);
+    let bytes = 0;
+    for (const name of names) {
+      if (bytes >= SAMPLE_BYTES_MAX) return;
+      if (!this.#damaged.has(name)) bytes += await this.#readObject(name, "any");
+    }
+  }
+
+  /** Reads the run of blocks that begins at `from`; `null`: all blocks. Returns the number of bytes in them. */
+  async #readObject(name: string, from: number | "any" | null): Promise<number> {
+    this.#signal.throwIfAborted();
+    let at = 0, bytes = 0;
+    try {
+      const blocks = await this.#blocksOf(name), runs = Math.ceil(blocks.length / BLOCKS_PER_READ);
+      at = from === "any" ? this.#context.random.below(runs || 1) * BLOCKS_PER_READ : from ?? 0;
+      // The pieces of a shared tail object are many short blocks.
+      const isAll = from === null || lengthOf(blocks) <= SAMPLE_BYTES_MAX / 8;
+      const step = isAll && from !== null ? blocks.length : BLOCKS_PER_READ;
+      if (isAll) at = 0;
+      for (; at < blocks.length; at += step) {
+        const run = blocks.slice(at, at + step);
+        bytes += lengthOf(run);
+        await readBlocks(this.#context, name, run);
+        if (!isAll) break;
+      }
+      this.#damaged.delete(name);
+    } catch (error) {
+      if (!isUnusable(error)) throw error;
+      if (error instanceof ReplacedObjectError) this.#replaced.add(name);
+      // The list shows an object that is missing or archived.
+      if (error instanceof MalformedError) this.#damaged.set(name, at);
+      else this.#damaged.delete(name);
+    }
+    return bytes;
+  }
+
+  async #blocksOf(name: string): Promise<readonly Block[]> {
+    const id = parseSegmentObjectName(name);
+    if (id === null) return await readTailIndex(this.#context, name);
+    const { state } = this.#context.metadata;
+    const segment = infoOf(state, id) ?? await new FoldedLogs(this.#context, state).find(id);
+    const { sha256 = null, stored = null } = segment ?? {};
+    const object = { name, sha256: stored === null ? null : sha256 };
+    return (await readSegmentIndex(this.#context, object)).blocks;
+  }
+
+  async #indexTails(tails: Map<string, string | null>): Promise<void> {
+    for (const name of this.#damaged.keys()) tails.delete(name);
+    const isStale = this.#indexed.entries().some(([name, version]) =>
+      version === null || tails.get(name) !== version
+    );
+    if (isStale) {
+      this.#indexed.clear();
+      this.#covered.clear();
+    }
+    await this.#addTails(tails);
+  }
+
+  /** Reads the indexes of the intact objects that aren't in `#covered` yet. */
+  async #addTails(tails: Map<string, string | null>): Promise<void> {
+    await forEachConcurrently(tails, async ([name, version]) => {
+      this.#signal.throwIfAborted();
+      if (this.#indexed.has(name) || this.#damaged.has(name)) return;
+      const pieces = await unlessUnusable(readTailIndex(this.#context, name));
+      if (pieces === null) return void this.unlisted.delete(name);
+      await this.#mustFitName(name, pieces);
+      for (const piece of pieces) this.#cover(piece);
+      this.#indexed.set(name, version);
+    }, SCAN_LIMIT);
+  }
+
+  /** A restore believes the name of a long piece, so no further upload can repair this. */
+  async #mustFitName(name: string, pieces: readonly Piece[]): Promise<void> {
+    const parsed = parseTailName(name);
+    if (parsed?.kind !== "pieces") return;
+    const { from, partition, segment } = parsed.piece, [first] = pieces;
+    const fits = first?.position === from && pieces.every((p) => keyOf(p) === keyOf(parsed.piece));
+    if (fits) return;
+    const evidence = `${name} doesn't have the records of segment ${segment} of ${partition}`;
+    throw await reportConflict(this.#context, evidence);
+  }
+
+  #cover(piece: Piece): void {
+    if (this.#context.metadata.state.isGone(piece)) return;
+    let from = piece.position, to = from + piece.count;
+    const apart = (this.#covered.get(keyOf(piece)) ?? []).filter(([start, end]) => {
+      if (end < piece.position || start > piece.position + piece.count) return true;
+      [from, to] = [Math.min(from, start), Math.max(to, end)];
+      return false;
+    });
+    apart.push([from, to]);
+    this.#covered.set(keyOf(piece), apart.sort((a, b) => a[0] - b[0]));
+  }
+
+  async #findStored(listed: WeakSet<SegmentInfo>, findings: Findings): Promise<void> {
+    const { missing, replaced, stored } = findings;
+    const { clock, metadata } = this.#context;
+    const isSuspect = (partition: PartitionInfo, segment: SegmentInfo) =>
+      !listed.has(segment) ||
+      (this.#damaged.size > 0 && this.#damaged.has(this.#objectOf(partition, segment)));
+    await clock.turns.forEach(metadata.state.partitions.values(), async (partition) => {
+      const suspects = partition.segments.filter((s) =>
+        s.stored && !isFolded(s) && isSuspect(partition, s)
+      );
+      for (const segment of suspects) {
+        const isOffloaded = segment.replicas.length === 0;
+        if (isOffloaded && missing.length >= CORRUPT_OBJECTS_MAX) continue;
+        // Above this number, a request for each costs more than a needless upload, which finds the object.
+        const isAsked = isOffloaded || stored.length < CORRUPT_OBJECTS_MAX;
+        if (isAsked && await this.#hasObject(partition, segment)) continue;
+        const id = segmentIdOf(partition, segment);
+        if (metadata.state.isGone(id)) continue;
+        const name = this.#objectOf(partition, segment);
+        if (segment.replicas.length === 0) missing.push(name);
+        else if (this.#replaced.has(name)) replaced.push(name);
+        else stored.push(id);
+      }
+    });
+  }
+
+  async #findGaps({ partitions, surveyed }: VerificationTarget, { gaps }: Findings): Promise<void> {
+    const { clock, metadata } = this.#context;
+    await clock.turns.forEach(surveyed, async ({ info, segments }) => {
+      const { bytes, second } = partitions.get(info.name)!;
+      for (const segment of segments) {
+        const id = segmentIdOf(info, segment),
+          partition = metadata.state.partitions.get(info.name);
+        // The next restore point is without a segment that is gone.
+        const isCurrent = partition && segmentOf(partition, segment.number) === segment;
+        if (!isCurrent || segment.number > second.segment || segment.stored !== null) continue;
+        if (segment.replicas.length === 0 || this.lost.has(segment)) continue;
+        const isLast = segment.number === second.segment;
+        const to = Math.min(isLast ? second.position : Infinity, segment.length ?? Infinity);
+        const covered = segment.generation > 0 ? [] : this.#covered.get(keyOf(id)) ?? [];
+        const ranges = gapsIn(covered, { from: 0, to });
+        if (ranges.length === 0) continue;
+        if (segment.count !== null && await this.#hasObject(info, segment)) continue;
+        if (segment.generation > 0) gaps.push(new Upload(info, segment, null));
+        for (const [from, end] of segment.generation > 0 ? [] : ranges) {
+          const share = (isLast ? bytes : segment.bytes!) * (end - from) / to;
+          gaps.push(new Upload(info, segment, { from, to: end, bytes: share }));
+        }
+      }
+    });
+  }
+
+  /** Asks for the object itself: a list may lack the newest ones. */
+  async #hasObject(partition: PartitionInfo, segment: SegmentInfo): Promise<boolean> {
+    this.#signal.throwIfAborted();
+    const name = this.#objectOf(partition, segment);
+    return !this.#damaged.has(name) && mayHold(await this.#context.store.head(name), segment);
+  }
+
+  #objectOf(partition: PartitionInfo, segment: SegmentInfo): string {
+    const folder = segment.stored ?? this.#context.folder;
+    return segmentObjectName(folder, segmentIdOf(partition, segment));
+  }
+}
+
+/** A uniform random sample of names, in random order. */
+class Sample {
+  readonly names: string[] = [];
+  readonly #context: FolderContext;
+  #offered = 0;
+
+  constructor(context: FolderContext) {
+    this.#context = context;
+  }
+
+  offer(name: string): void {
+    const { names } = this, { random, sampleObjectsMax } = this.#context;
+    const at = random.below(++this.#offered);
+    if (names.length < sampleObjectsMax) names.push(names[at] ?? name);
+    if (at < names.length) names[at] = name;
+  }
+}
+
+/** Segment numbers are never used twice for a partition's name. */
+function keyOf({ partition, segment }: { partition: string; segment: number }): string {
+  return `${segment} ${partition}`;
+}
+
+/** Changes when the object is replaced. */
+function versionOf({ lengthBytes, modifiedMs }: ObjectInfo): string {
+  return `${lengthBytes} ${modifiedMs}`;
+}
+
+function lengthOf(blocks: readonly Block[]): number {
+  return blocks.reduce((sum, { lengthBytes }) => sum + lengthBytes, 0);
+}
+
+function mayHold(object: ObjectInfo | null, { bytes }: SegmentInfo): boolean {
+  return object !== null && !object.isArchived && object.lengthBytes > (bytes ?? 0);
+}
+
+/** `null` for an object that is missing, archived or damaged. */
+function unlessUnusable<T>(read: Promise<T>): Promise<T | null> {
+  return read.catch((error) => {
+    if (isUnusable(error)) return null;
+    throw error;
+  });
+}

@@ -1,0 +1,97 @@
+/**
+ * The segment that a restore adds to a partition. It has the producers, the ends of all transactions that were open, and
+ * the queues. The next leader finds them there as after any seal.
+ *
+ * @module
+ */
+
+import { type Crc32c, type RecordBatch, RecordBatchBuilder } from "../../../../storage/mod.ts";
+import type { TransactionNumber } from "../../../common/mod.ts";
+import { encodeMarker } from "../../../records/mod.ts";
+import { decodeQueues, encodeQueues } from "../../queues/queue_record.ts";
+import { QueueState } from "../../queues/queue_state.ts";
+import { LOST_QUEUES } from "../../../replication/mod.ts";
+import {
+  type Control,
+  decodeControl,
+  encodeQueuesRecords,
+  encodeStep,
+  encodeTable,
+  NO_CONTROL,
+  type ProducerTable,
+} from "../../../replication/segment/mod.ts";
+
+/** What a partition's restored segments end with. */
+export interface Closing {
+  /** Of the new segment. */
+  readonly number: number;
+  readonly baseOffset: number;
+  /** The shared cursor. */
+  readonly cursor: number;
+  /** Read with `nowMs` 0; `null`: the partition knows no producers. */
+  readonly producers: ProducerTable | null;
+  /** See {@link restoredQueues}. No bytes: it has no queues. */
+  readonly queues: Uint8Array;
+  readonly listsFrom: number | null;
+  readonly isCommitted: (transaction: TransactionNumber) => boolean;
+}
+
+/** Returns the segment's records, and what the last control record says. There are none if the partition has neither producers nor queues. */
+export function encodeClosing(
+  { baseOffset, cursor, isCommitted, listsFrom, number, producers: table, queues }: Closing,
+  { crc32c, wallMs: timestampMs }: { crc32c: Crc32c; wallMs: number },
+): { records: RecordBatch; control: Control } {
+  const records = new RecordBatchBuilder();
+  let control: Control = { ...NO_CONTROL, cursor };
+  const add = (record: Uint8Array) => {
+    records.add(record, 0, record.length, "control");
+    control = decodeControl(record);
+  };
+  if (table !== null) {
+    table.allowGaps();
+    add(encodeTable(control, { table, position: 0, nowMs: 0 }));
+  }
+  // ⛔ M3. Nothing stays open: no coordinator would end a transaction that has begun after the moment.
+  for (const { openFrom, ...open } of [...table?.openTransactions() ?? []]) {
+    const end = { ...open, isCommit: isCommitted(open.transaction) };
+    const offset = baseOffset + records.entryCount;
+    table!.recordTransaction(end, { openFrom: null, nowMs: 0 });
+    const { abortedFrom, abortsAt: beforeAt } = control.transactions;
+    const ranges = [{ producerId: end.producerId, first: openFrom, last: offset }];
+    add(encodeStep(control, {
+      step: { ...end, isBegin: false, aborts: end.isCommit ? null : { ranges, beforeAt } },
+      transactions: {
+        firstUnstableOffset: table!.firstUnstableOffset(),
+        abortedFrom: end.isCommit ? abortedFrom : abortedFrom ?? openFrom,
+        abortsAt: end.isCommit ? beforeAt : records.count,
+      },
+    }));
+    const marker = encodeMarker(end, { offset, timestampMs, leaderEpoch: number, crc32c });
+    records.addBatch(marker, { messages: 1, isBlank: true, timestampMs: -1 });
+  }
+  if (queues.length > 0) {
+    const place = { parts: [], listsFrom, position: records.count };
+    encodeQueuesRecords(control, { ...place, queues }).forEach(add);
+  }
+  return { records, control };
+}
+
+/**
+ * The queues of a record, with all messages free that workers had taken. Delayed ones keep their dates.
+ *
+ * @param options.atEnd Queues that begin at the partition's end. If the record lacks one, it begins at `endOffset`: at the
+ * restored end it would skip what has come during the round.
+ */
+export function restoredQueues(
+  record: Uint8Array,
+  { atEnd, endOffset }: { atEnd: readonly number[]; endOffset: number },
+): Uint8Array {
+  if (record[0] === LOST_QUEUES) return record;
+  const at = { nowMs: 0, dateMs: 0 };
+  const queues = decodeQueues(record, at);
+  for (const queue of queues.values()) {
+    queue.runs = queue.runs.map((run) => ({ ...run, lease: null }));
+  }
+  for (const id of atEnd) if (!queues.has(id)) queues.set(id, QueueState.at(endOffset).stored);
+  return encodeQueues(queues, at);
+}

@@ -1,0 +1,138 @@
+/**
+ * Reads the committed messages of a partition from a backup, as plain batches and gaps.
+ *
+ * A transactional batch belongs to the next marker of its producer. So from the first such batch on, everything is read
+ * twice: first to find the markers.
+ *
+ * @module
+ */
+
+import { type RecordBatch, RecordBatchBuilder, RecordReader } from "../../../../storage/mod.ts";
+import type { TransactionNumber } from "../../../common/mod.ts";
+import { addGap } from "../../compaction/cleaner.ts";
+import {
+  type BatchReader,
+  isAbortMarker,
+  isTransactionalBatch,
+  plainBatch,
+  producerIdOf,
+  filterBatch,
+} from "../../../records/mod.ts";
+import { lastNumberOf } from "../../../metadata/mod.ts";
+import { stepIn } from "../../../replication/segment/mod.ts";
+import { inBatches } from "./folded_ranges.ts";
+import type { RestorePlan, SegmentToRestore } from "./plan.ts";
+
+/** Records without control records. `firstOffset` is that in the partition. */
+export interface CommittedRecords extends RecordBatch {
+  readonly firstOffset: number;
+}
+
+/**
+ * Reads adjacent segments of one partition, in order. What the backup lacks is skipped, and so are transactions whose end
+ * may be there. Messages before the offset `deleteRecordsOffset` become a gap.
+ */
+export async function readCommitted(
+  plan: RestorePlan,
+  { deleteRecordsOffset = 0, segments }: { segments: readonly SegmentToRestore[]; deleteRecordsOffset?: number },
+  take: (records: CommittedRecords) => void | Promise<void>,
+): Promise<void> {
+  const { backup: { crc32c }, coordinator, records } = plan;
+  const outcomes = new Outcomes();
+  const pass = async ({ bytes }: RecordBatch, firstOffset: number) => {
+    const reader = new RecordReader(bytes), out = new RecordBatchBuilder(bytes.length);
+    for (let offset = firstOffset; reader.next(); offset += reader.offsets) {
+      const { largestTimestampMs: timestampMs, offsets: messages } = reader;
+      const isShown = reader.isBatch && offset + messages > deleteRecordsOffset &&
+        !outcomes.isHidden(reader, offset);
+      const stays = ({ place }: BatchReader) => offset + place >= deleteRecordsOffset;
+      const kept = !isShown
+        ? null
+        : offset < deleteRecordsOffset
+        ? filterBatch(reader.payload(), { crc32c, stays })
+        : { bytes: plainBatch(reader.payload(), crc32c), start: 0 };
+      const gap = kept?.start ?? messages;
+      addGap(out, { gap, timestampMs });
+      if (kept !== null) out.addBatch(kept.bytes, { messages: messages - gap, timestampMs });
+    }
+    const { count, entryCount } = out;
+    if (count > 0) await take({ bytes: out.bytes, count, entryCount, firstOffset });
+  };
+  /** Where the second reading begins. */
+  let again: { number: number; position: number } | undefined;
+  const unread = segments.map((wanted) => ({ ...wanted }));
+  for await (const batch of inBatches(plan, segments)) {
+    for (const wanted of batch) {
+      await records.readAroundGaps(wanted, async (_, some) => {
+        const offset = wanted.id.baseOffset + some.firstOffset;
+        outcomes.note(some.bytes, offset);
+        if (!outcomes.hasTransactions) await pass(some, offset);
+        else again ??= { number: wanted.id.segment, position: some.firstPosition };
+      });
+    }
+  }
+  if (again === undefined) return;
+  outcomes.endAll((transaction) => transaction !== null && coordinator.isCommitted(transaction));
+  const { number, position } = again;
+  const rest = unread.filter(({ segment }) => lastNumberOf(segment) >= number);
+  for await (const batch of inBatches(plan, rest)) {
+    for (const wanted of batch.filter(({ id }) => id.segment >= number)) {
+      const { baseOffset, segment } = wanted.id;
+      if (segment === number) wanted.position = position;
+      await records.readAroundGaps(wanted, (_, some) => pass(some, baseOffset + some.firstOffset));
+    }
+  }
+}
+
+/** Which transactional batches are not committed. */
+class Outcomes {
+  hasTransactions = false;
+  /** By producer. `transaction`: `null` if its beginning wasn't read. */
+  readonly #open: Map<bigint, { first: number; transaction: TransactionNumber | null }> = new Map();
+  /** By producer, in order, and how many of them the second reading has passed. */
+  readonly #hidden: Map<bigint, { ranges: [first: number, end: number][]; passed: number }> =
+    new Map();
+  #end = 0;
+
+  /** For the records of the first reading. */
+  note(bytes: Uint8Array, offset: number): void {
+    if (offset > this.#end) this.endAll(() => false);
+    const reader = new RecordReader(bytes);
+    for (this.#end = offset; reader.next(); this.#end += reader.offsets) {
+      const step = reader.isControl ? stepIn(reader.payload()) : null, first = this.#end;
+      if (step?.isBegin) this.#open.set(step.producerId, { first, transaction: step.transaction });
+      const producer = producerOf(reader);
+      if (producer === null) continue;
+      this.hasTransactions = true;
+      if (reader.isBlank) this.#close(producer, !isAbortMarker(bytes, reader.start));
+      else if (!this.#open.has(producer)) this.#open.set(producer, { first, transaction: null });
+    }
+  }
+
+  /** Ends the transactions that are open here. */
+  endAll(isCommitted: (transaction: TransactionNumber | null) => boolean): void {
+    for (const [id, { transaction }] of this.#open) this.#close(id, isCommitted(transaction));
+  }
+
+  /** For the batches of the second reading. */
+  isHidden(batch: RecordReader, offset: number): boolean {
+    const hidden = this.#hidden.get(producerOf(batch) ?? -1n);
+    if (hidden === undefined) return false;
+    while ((hidden.ranges[hidden.passed]?.[1] ?? Infinity) <= offset) hidden.passed++;
+    return (hidden.ranges[hidden.passed]?.[0] ?? Infinity) <= offset;
+  }
+
+  #close(producer: bigint, isCommit: boolean): void {
+    const open = this.#open.get(producer);
+    this.#open.delete(producer);
+    if (isCommit || open === undefined) return;
+    if (!this.#hidden.has(producer)) this.#hidden.set(producer, { ranges: [], passed: 0 });
+    this.#hidden.get(producer)!.ranges.push([open.first, this.#end]);
+  }
+}
+
+/** Of a transactional batch or a marker; `null`: it is another record. */
+function producerOf({ bytes, end, isControl, start }: RecordReader): bigint | null {
+  const isInside = !isControl && start < end && isTransactionalBatch(bytes, start);
+  return isInside ? producerIdOf(bytes, start) : null;
+}

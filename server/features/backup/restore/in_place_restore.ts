@@ -1,0 +1,145 @@
+/**
+ * A restore that serves before its data is copied: sealed segments stay where they are, as released ones. The new cluster
+ * reads them in the old one's folder, and has the bucket copy them to its own (`backup/tiers.ts`).
+ *
+ * @module
+ */
+
+import { type Clock, isObjectStoreError } from "../../../../world/mod.ts";
+import { bucketReadsOf } from "../bucket_reads.ts";
+import { readSegmentIndex } from "../data_object.ts";
+import { readRange } from "../manifest.ts";
+import { segmentIdOf, segmentObjectName } from "../names.ts";
+import { isUnusable } from "../object_check.ts";
+import { listEntries, listUnfolded } from "../segment_listing.ts";
+import { forEachConcurrently } from "../../../common/mod.ts";
+import { isFolded, isInternal, segmentCountOf, type SegmentInfo } from "../../../metadata/mod.ts";
+import type { StoredLogs } from "../../../replication/mod.ts";
+import { REQUEST_LIMIT } from "./backup_records.ts";
+import {
+  downloadedRangesOf,
+  type PlannedRange,
+  RANGE_CONCURRENCY,
+  unfold,
+  UNFOLDED_MAX,
+} from "./folded_ranges.ts";
+import type { RestorePlan } from "./plan.ts";
+
+/** The backup repeats its requests by itself, and gives up before this time, milliseconds. */
+const WAIT_MS_MAX = 3_600_000;
+
+/**
+ * Returns a plan that downloads only the segments from each partition's first answer on, and those without an object.
+ *
+ * ⛔ Only a listed object counts. What metadata says is `stored` may have expired since. Then the restore must look for pieces,
+ * or say that there is a hole.
+ *
+ * @throws {ObjectStoreError}
+ */
+export async function leavingInBucket(plan: RestorePlan): Promise<RestorePlan> {
+  const { backup: { clusterId, store }, partitions } = plan;
+  const inBucket = await rangesLeftInBucket(plan);
+  const folders = new Set([clusterId]), listed = new Map<string, { isArchived: boolean }>();
+  for (const { info } of partitions) {
+    for (const { stored } of info.segments) folders.add(stored ?? clusterId);
+  }
+  for (const folder of folders) {
+    const infos = partitions.map(({ info }) => info);
+    await listUnfolded(
+      { store, folder },
+      infos,
+      ({ isArchived, name }) => listed.set(name, { isArchived }),
+    );
+  }
+  const candidates: { segment: SegmentInfo; folder: string; name: string }[] = [];
+  for (const { first, info } of partitions) {
+    // ⛔ The last one is cut at the moment's end, and its object is longer.
+    for (const segment of isInternal(info.name) ? [] : info.segments.slice(0, -1)) {
+      if (segment.number >= first.segment) break;
+      if (isFolded(segment) || plan.records.isLostRange(segmentIdOf(info, segment))) continue;
+      // An earlier cluster's folder may be deleted as soon as its objects are copied.
+      const objectIn = (folder: string) =>
+        listed.get(segmentObjectName(folder, segmentIdOf(info, segment)));
+      const found = [clusterId, segment.stored ?? clusterId].filter(objectIn);
+      // An archive may take a day to give an object back. Only its readers wait for that.
+      const folder = found.find((folder) => !objectIn(folder)!.isArchived) ?? found[0];
+      if (folder === undefined) continue;
+      candidates.push({
+        segment,
+        folder,
+        name: segmentObjectName(folder, segmentIdOf(info, segment)),
+      });
+    }
+  }
+  let bytes = inBucket.keys().reduce((left, range) => left - range.bytes!, plan.bytes);
+  await forEachConcurrently(candidates, async ({ folder, name, segment }) => {
+    const sha256 = segment.sha256 ?? await digestOf(plan, name);
+    if (sha256 === null) return;
+    inBucket.set(segment, { stored: folder, sha256 });
+    bytes -= segment.bytes!;
+  }, REQUEST_LIMIT);
+  return { ...plan, bytes, inBucket };
+}
+
+/**
+ * Returns the folded ranges that stay as they are. ⛔ A range that lacks an object is unfolded, so that only that segment
+ * becomes a hole. If very many do, the others stay too, and the new cluster's verification reports them.
+ */
+async function rangesLeftInBucket(
+  plan: RestorePlan,
+): Promise<Map<SegmentInfo, { stored: string; sha256: string }>> {
+  const left = new Map<SegmentInfo, { stored: string; sha256: string }>();
+  let unfolded = 0;
+  await forEachConcurrently(downloadedRangesOf(plan), async (folded) => {
+    const { range } = folded, folder = await wholeFolderOf(plan, folded);
+    if (folder === null && (unfolded += segmentCountOf(range)) <= UNFOLDED_MAX) {
+      await unfold(plan, folded);
+    } else left.set(range, { stored: folder ?? range.stored!, sha256: range.sha256! });
+  }, { concurrency: RANGE_CONCURRENCY });
+  return left;
+}
+
+/** A folder that has the range's manifest and all its segments; `null`: there is none. */
+async function wholeFolderOf(
+  { backup }: RestorePlan,
+  folded: PlannedRange,
+): Promise<string | null> {
+  const { clusterId, store } = backup, { partition, range } = folded;
+  for (const folder of new Set([clusterId, range.stored!])) {
+    try {
+      const segments = await readRange(backup, folded, folder);
+      const last = segments.withNumber(range.manifest.lastNumber)!;
+      const listed = await listEntries({ store, folder }, { partition, from: range.number, last });
+      const isListed = (segment: SegmentInfo) =>
+        listed.has(segmentObjectName(folder, segmentIdOf(partition, segment)));
+      if (segments.all().every(isListed)) return folder;
+    } catch (error) {
+      // As for a segment, only its readers wait for an archive.
+      if (isObjectStoreError(error, "archived") && folder === range.stored) return folder;
+      if (!isUnusable(error)) throw error;
+    }
+  }
+  return null;
+}
+
+/** For an object that was uploaded after the restore point's metadata was read. `null`: it can't be used. */
+async function digestOf({ backup }: RestorePlan, name: string): Promise<string | null> {
+  try {
+    return (await readSegmentIndex(backup, { name, sha256: null })).sha256;
+  } catch (error) {
+    if (isUnusable(error)) return null;
+    throw error;
+  }
+}
+
+/** Opens the logs that are left in the bucket. They may know the producers and the queues. */
+export function logsLeftInBucket({ backup, partitions }: RestorePlan, clock: Clock): StoredLogs {
+  const state = { partitions: new Map(partitions.map(({ info }) => [info.name, info])) };
+  const { crc32c, store } = backup;
+  return bucketReadsOf({
+    ...{ store, crc32c, clock },
+    outcomes: null,
+    metadata: () => state,
+    waitMsMax: WAIT_MS_MAX,
+  }).storedLogs;
+}

@@ -1,0 +1,331 @@
+/**
+ * Makes one partition of the new cluster from its downloaded segments.
+ *
+ * ```text
+ * … 56 │ 57, cut at the moment's end │ 1057: producers, ends of transactions, queues │ 1058, open
+ * ```
+ *
+ * What the backup lacks at the beginning is left out. Elsewhere it is a *hole*: a segment without any replica. Reads fail
+ * there, and its offsets are not given again.
+ *
+ * @module
+ */
+
+import { type Crc32c, type RecordBatch, RecordReader } from "../../../../storage/mod.ts";
+import { MalformedError } from "../../../../world/mod.ts";
+import {
+  isFolded,
+  isHole,
+  isMostlyState,
+  type MetadataState,
+  NEVER_COMPACTED,
+  type PartitionInfo,
+  type SegmentInfo,
+} from "../../../metadata/mod.ts";
+import { LOST_QUEUES } from "../../../replication/mod.ts";
+import {
+  BoundedLog,
+  type Control,
+  decodeControl,
+  largestTimestampOf,
+  lastControlOf,
+  ProducerTable,
+  readProducers,
+  readQueues,
+  type StoredLogs,
+  targetOf,
+} from "../../../replication/segment/mod.ts";
+import type { PlacedRecords } from "./backup_records.ts";
+import { type Closing, encodeClosing, restoredQueues } from "./closing_segment.ts";
+import { readCommitted } from "./committed_records.ts";
+import type { Hole } from "./folded_ranges.ts";
+import { type PlannedPartition, type RestorePlan, wantedOf, type SegmentToRestore } from "./plan.ts";
+import type { RestoredLogs } from "./restored_logs.ts";
+
+/** What all partitions of a restore share. */
+export interface PartitionParts {
+  readonly plan: RestorePlan;
+  readonly logs: RestoredLogs;
+  readonly storedLogs: StoredLogs;
+  readonly crc32c: Crc32c;
+  readonly nodeId: number;
+  readonly wallMs: number;
+}
+
+/** First its records are given to {@link take}, then it is closed. */
+export class RestoredPartition {
+  readonly wanted: SegmentToRestore[];
+  readonly holes: Hole[] = [];
+  readonly #parts: PartitionParts;
+  readonly #planned: PlannedPartition;
+  readonly #info: PartitionInfo;
+  /** The last control record before the first answer, in its segment. */
+  #atFirst: Control | null = null;
+
+  constructor(parts: PartitionParts, planned: PlannedPartition) {
+    this.#parts = parts;
+    this.#planned = planned;
+    this.#info = planned.info;
+    const { inBucket } = parts.plan;
+    this.wanted = wantedOf(planned).filter(({ segment }) => !inBucket?.has(segment));
+    const replicas = parts.plan.state.shared([parts.nodeId]);
+    // ⛔ M8. Ages stand still. Otherwise retention would delete at once what has come back from last week.
+    const later = (ms: number) =>
+      ms && Math.min(parts.wallMs, ms + Math.max(0, parts.wallMs - parts.plan.moment.timeMs));
+    for (const segment of this.#info.segments) {
+      Object.assign(segment, { leader: parts.nodeId, leaderNodeEpoch: "", replicas });
+      const object = inBucket?.get(segment);
+      Object.assign(segment, object ? { ...object, replicas: [] } : { stored: null, sha256: null });
+      Object.assign(segment, { isSealing: false, sealedMs: later(segment.sealedMs) });
+      if (!isFolded(segment)) continue;
+      const first = { ...segment.manifest.first, sealedMs: later(segment.manifest.first.sealedMs) };
+      Object.assign(segment, { manifest: { ...segment.manifest, first } });
+    }
+    const { compaction } = this.#info;
+    const tombstones = compaction.tombstones.map(({ before, ms }) => ({ before, ms: later(ms) }));
+    this.#info.compaction = { ...compaction, rewrite: null, tombstones };
+  }
+
+  /** Appends the next records of a segment. */
+  take(segment: SegmentInfo, records: PlacedRecords): Promise<void> {
+    const { first } = this.#planned;
+    if (segment.number === first.segment) {
+      const reader = new RecordReader(records.bytes);
+      let last: Uint8Array | null = null;
+      for (let at = records.firstPosition; at < first.position && reader.next();) {
+        if (reader.isControl) last = reader.payload();
+        at += reader.positions;
+      }
+      if (last !== null) this.#atFirst = decodeControl(last);
+    }
+    return this.#parts.logs.append(this.#info, segment, records);
+  }
+
+  /** Whether the backup lacks some of it. Then call {@link markHoles}. */
+  get hasHoles(): boolean {
+    return this.wanted.some(({ end, position }) => position < end);
+  }
+
+  /** The last segment keeps all messages that the backup has of it. It may be days long, and in thousands of objects. */
+  async markHoles(): Promise<void> {
+    const { logs } = this.#parts, info = this.#info, { segments } = info;
+    for (const wanted of this.wanted.filter(({ end, position }) => position < end)) {
+      if (wanted === this.wanted.at(-1)) await this.#salvage(wanted);
+      else {
+        await logs.delete(info, wanted.segment);
+        this.#makeHole(wanted.segment);
+      }
+    }
+    // Holes at the beginning are dropped, so the last segment must tell of the loss.
+    if (this.holes.length > 0) { for (const segment of segments) delete segment.isTruncatedByRestore; }
+    const isEmpty = (segment: SegmentInfo) => segment.length === 0 || isHole(segment);
+    while (segments.length > 0 && isEmpty(segments[0]!)) segments.shift();
+  }
+
+  #makeHole(segment: SegmentInfo): void {
+    const { baseOffset: firstOffset, count } = segment;
+    Object.assign(segment, { replicas: [], mayHaveLost: true, bytes: 0 });
+    this.holes.push({ partition: this.#info.name, firstOffset, endOffset: firstOffset + count! });
+  }
+
+  /** Behind the first gap, positions are unknown that control records name. So only messages stay, in segments of their own. */
+  async #salvage(wanted: SegmentToRestore): Promise<void> {
+    const { logs, plan } = this.#parts, info = this.#info, { segment } = wanted;
+    const { endOffset, nextSegment } = this.#planned;
+    const { endOffset: count = 0, endPosition: length = 0 } = logs.get(info, segment) ?? {};
+    Object.assign(segment, { count, length });
+    let end = segment.baseOffset + count, run: SegmentInfo | null = null;
+    const skipTo = (offset: number) => {
+      if (offset > end) this.#makeHole(this.#add({ baseOffset: end, count: offset - end }));
+    };
+    await readCommitted(plan, { segments: [wanted] }, async (records) => {
+      if (run === null || records.firstOffset > end) {
+        if (info.segments.at(-1)!.number + 3 >= nextSegment) return;
+        skipTo(records.firstOffset);
+        run = this.#add({ baseOffset: records.firstOffset, count: 0 });
+      }
+      run.length = run.count = run.count! + records.count;
+      run.bytes! += records.bytes.length;
+      end = records.firstOffset + records.count;
+      await logs.append(info, run, records);
+    });
+    skipTo(endOffset);
+    await logs.written();
+  }
+
+  /** Appends the closing segment. Resolves before that is written. */
+  async close(): Promise<void> {
+    const { crc32c, logs, plan, wallMs } = this.#parts, info = this.#info;
+    const { endOffset: baseOffset, nextSegment: number } = this.#planned;
+    for (const { segment } of this.wanted) {
+      const { endOffset = segment.count } = logs.get(info, segment) ?? {};
+      if (endOffset === segment.count) continue;
+      throw new MalformedError(
+        `Segment ${segment.number} of ${info.name} has ${endOffset} offsets, and its metadata says ${segment.count}.`,
+      );
+    }
+    const last = this.wanted.at(-1)?.segment, log = last && logs.get(info, last);
+    if (log !== undefined) {
+      const control = await lastControlOf(log);
+      last!.bytes = log.payloadBytes - (control?.extraBytes ?? 0);
+      noteStateBytes(last!, control);
+      last!.timestampMsMax = await largestTimestampOf(log);
+      this.#noteAborts(last!, control);
+    }
+    const firstOffset = info.segments[0]?.baseOffset ?? baseOffset;
+    info.deleteRecordsOffset = Math.min(info.deleteRecordsOffset, baseOffset);
+    const cursor = Math.max(this.#atFirst?.cursor ?? info.cursor, firstOffset, info.deleteRecordsOffset);
+    info.cursor = Math.min(cursor, baseOffset);
+    const closing: Closing = {
+      ...{ number, baseOffset, cursor: info.cursor, producers: await this.#producers() },
+      ...await this.#queues(firstOffset),
+      isCommitted: (transaction) => plan.coordinator.isCommitted(transaction),
+    };
+    const { control, records } = encodeClosing(closing, { crc32c, wallMs });
+    info.producersSegment = control.tableAt === null ? null : number;
+    info.queuesSegment = control.queuesAt === null ? null : number;
+    info.listsFrom = control.listsFrom;
+    if (records.count === 0) return;
+    const { count: length, entryCount: count } = records;
+    const segment = this.#add({ number, baseOffset, count, length, bytes: records.bytes.length });
+    this.#noteAborts(segment, control);
+    await logs.append(info, segment, records);
+  }
+
+  /** For the topic of cursors, in place of everything else: it begins at offset 0 again. */
+  async replaceWith(all: Iterable<RecordBatch>): Promise<void> {
+    const info = this.#info;
+    info.segments.length = 0;
+    Object.assign(info, { cursor: 0, deleteRecordsOffset: 0, compaction: NEVER_COMPACTED });
+    Object.assign(info, { producersSegment: null, queuesSegment: null, listsFrom: null });
+    const segment = this.#add({ number: this.#planned.nextSegment, baseOffset: 0, count: 0 });
+    for (const records of all) {
+      segment.length = segment.count = segment.count! + records.count;
+      segment.bytes! += records.bytes.length;
+      await this.#parts.logs.append(info, segment, records);
+    }
+  }
+
+  /** Puts the partition into the new cluster's metadata, with an open segment. */
+  addTo(state: MetadataState): void {
+    const { assigned: _, ...info } = this.#info, { segments } = info;
+    const { endOffset, nextSegment } = this.#planned, last = segments.at(-1);
+    const open = this.#add({
+      number: nextSegment + 1,
+      baseOffset: last === undefined ? endOffset : last.baseOffset + last.count!,
+      ...{ count: null, length: null, bytes: null, sealedMs: 0 },
+    });
+    const aborted = info.aborted.filter(({ segment }) => segment >= segments[0]!.number);
+    const { cleanedBefore, purgedBefore, readBefore } = info.compaction;
+    const compaction = {
+      ...info.compaction,
+      cleanedBefore: Math.min(cleanedBefore, open.baseOffset),
+      readBefore: Math.min(readBefore, open.baseOffset),
+      purgedBefore: Math.min(purgedBefore, open.baseOffset),
+    };
+    state.topics.get(info.topic.name)!.partitions[info.index] = {
+      ...{ ...info, aborted, compaction, firstUnstableOffset: null },
+    };
+  }
+
+  #add(fields: Pick<SegmentInfo, "baseOffset" | "count"> & Partial<SegmentInfo>): SegmentInfo {
+    const { nodeId, plan, wallMs } = this.#parts, { segments } = this.#info;
+    segments.push({
+      ...{ number: (segments.at(-1)?.number ?? 0) + 1, generation: 0, stored: null },
+      sha256: null,
+      ...{ leader: nodeId, leaderNodeEpoch: "", replicas: plan.state.shared([nodeId]) },
+      ...{ isSealing: false, length: fields.count, bytes: 0, mayHaveLost: false },
+      ...{ sealedMs: wallMs, replicaChanges: 0, timestampMsMax: -1 },
+      ...fields,
+    });
+    return segments.at(-1)!;
+  }
+
+  #noteAborts({ baseOffset, count, number }: SegmentInfo, control: Control | null): void {
+    const abortedFrom = control?.transactions.abortedFrom ?? null, info = this.#info;
+    if (abortedFrom === null) return;
+    const endOffset = baseOffset + count!;
+    info.aborted = [...info.aborted, { segment: number, abortedFrom, endOffset }];
+  }
+
+  /**
+   * The newest log before the segment `before` that has a record of this kind. `known`: the segment that metadata names. It
+   * may lie behind the end of a silent partition. `null`: there is none; `"lost"`: the backup lacks it.
+   */
+  async #lastWith(
+    kind: "tableAt" | "queuesAt",
+    { before, known }: { before: number; known: number | null },
+  ): Promise<{ log: BoundedLog; control: Control; segment: SegmentInfo } | "lost" | null> {
+    if (known === null) return null;
+    const info = this.#info;
+    const candidates = info.segments.filter(({ number }) =>
+      known < before ? number === known : number < before
+    );
+    for (const segment of candidates.reverse()) {
+      // An older record would be taken for the last one.
+      if (isFolded(segment)) return "lost";
+      const { logs, storedLogs } = this.#parts;
+      const log = storedLogs(targetOf(info.name, segment)) ?? logs.get(info, segment);
+      const control = await lastControlOf(log);
+      if (control === null || control[kind] === null) continue;
+      return { log: logNamedBy(control, { log, segment }), control, segment };
+    }
+    return known < before ? "lost" : null;
+  }
+
+  async #producers(): Promise<ProducerTable | null> {
+    const last = this.wanted.at(-1)?.segment.number ?? 0;
+    const own = await this.#lastWith("tableAt", { before: last + 1, known: last });
+    const found = own !== "lost"
+      ? own
+      : await this.#lastWith("tableAt", { before: last, known: this.#info.producersSegment });
+    if (found === null || found === "lost") return found && new ProducerTable();
+    return await readProducers(found.log, { baseOffset: found.segment.baseOffset, nowMs: 0 });
+  }
+
+  /** ⛔ M1. As at the first answer: what a worker has written before it finished a message is older than the second one. */
+  async #queues(firstOffset: number): Promise<Pick<Closing, "listsFrom" | "queues">> {
+    const { logs, plan } = this.#parts, info = this.#info, { first } = this.#planned;
+    const all = [...plan.state.queues.of(info.topic.name).values()];
+    if (all.length === 0) return { queues: new Uint8Array(0), listsFrom: null };
+    const segment = info.segments.find(({ number }) => number === first.segment);
+    const log = segment && logs.get(info, segment), control = this.#atFirst;
+    const found = log && control !== null && control.queuesAt !== null
+      ? { log: logNamedBy(control, { log, segment }), control }
+      : await this.#lastWith("queuesAt", { before: first.segment, known: info.queuesSegment });
+    if (found === "lost") return { queues: Uint8Array.of(LOST_QUEUES), listsFrom: null };
+    const record = found ? await readQueues(found.log, found.control.queuesAt!) : new Uint8Array(0);
+    const atEnd = all.filter(({ fromMs, partitions }) =>
+      fromMs === null && info.index < partitions
+    );
+    const endOffset = segment
+      ? segment.baseOffset + Math.min(first.offset, segment.count!)
+      : firstOffset;
+    return {
+      queues: restoredQueues(record, { atEnd: atEnd.map(({ id }) => id), endOffset }),
+      listsFrom: found?.control.listsFrom ?? null,
+    };
+  }
+}
+
+/** The log in which the positions of `control` can be read. @throws {MalformedError} if one is outside the segment. */
+function logNamedBy(
+  control: Control,
+  { log, segment }: { log: ConstructorParameters<typeof BoundedLog>[0]; segment: SegmentInfo },
+): BoundedLog {
+  const position = Math.max(control.queuesAt ?? -1, control.tableAt ?? -1);
+  if (position >= segment.length!) {
+    throw new MalformedError(
+      `A control record names position ${position}, but segment ${segment.number} ends at ${segment.length}.`,
+    );
+  }
+  return new BoundedLog(log, segment.length!);
+}
+
+/** The last segment is cut, or was open. So no seal has noted how much of it is old state of queues. */
+function noteStateBytes(segment: SegmentInfo, control: Control | null): void {
+  const { extraBytes = 0, queuesAt = null } = control ?? {};
+  if (isMostlyState({ bytes: segment.bytes!, extraBytes, hasQueues: queuesAt !== null })) {
+    segment.stateBytes = extraBytes;
+  } else delete segment.stateBytes;
+}

@@ -1,0 +1,89 @@
+/**
+ * Where the pieces of one segment are in the tail objects. With 10,000 busy partitions a day has 14 million pieces, so each is
+ * only a row of numbers.
+ *
+ * @module
+ */
+
+import type { Block } from "../data_object.ts";
+
+/** The numbers of a row. */
+const ROW = 8;
+
+/** Positions of a segment that a tail object has. Without a block, the object has nothing else. */
+export interface Span {
+  /** The object's place in the order in which they were written. */
+  readonly rank: number;
+  readonly from: number;
+  readonly to: number;
+  readonly block: Block | null;
+}
+
+/** Spans are known by their rows. */
+export class TailChunks {
+  #numbers = new Float64Array(ROW);
+  #length = 0;
+
+  add({ block, from, rank, to }: Span): void {
+    if (this.#length * ROW === this.#numbers.length) {
+      const grown = new Float64Array(Math.ceil(1.25 * this.#length) * ROW);
+      grown.set(this.#numbers);
+      this.#numbers = grown;
+    }
+    const { at = 0, checksum = 0, entryCount = 0, lengthBytes = 0, offset = 0 } = block ?? {};
+    const row = [rank, from, to, offset, entryCount, at, lengthBytes, checksum];
+    this.#numbers.set(row, this.#length++ * ROW);
+  }
+
+  rankOf(row: number): number {
+    return this.#numbers[row * ROW]!;
+  }
+
+  fromOf(row: number): number {
+    return this.#numbers[row * ROW + 1]!;
+  }
+
+  toOf(row: number): number {
+    return this.#numbers[row * ROW + 2]!;
+  }
+
+  spanOf(row: number): Span {
+    const of = (field: number) => this.#numbers[row * ROW + field]!;
+    const from = of(1), to = of(2);
+    const block = of(6) === 0 ? null : {
+      position: from,
+      count: to - from,
+      offset: of(3),
+      entryCount: of(4),
+      at: of(5),
+      lengthBytes: of(6),
+      checksum: of(7),
+      timestampMsMax: -1,
+    };
+    return { rank: of(0), from, to, block };
+  }
+
+  /** The rows of usable objects, in the order of their beginnings. */
+  rows(isUsable: (rank: number) => boolean): number[] {
+    return Array.from({ length: this.#length }, (_, row) => row)
+      .filter((row) => isUsable(this.rankOf(row)))
+      .sort((a, b) => this.fromOf(a) - this.fromOf(b));
+  }
+
+  /** Few rows that follow each other without a gap, from `position` on. */
+  cover(
+    { end, position }: { position: number; end: number },
+    isUsable: (rank: number) => boolean,
+  ): number[] {
+    const rows = this.rows(isUsable), chosen: number[] = [];
+    for (let at = 0; position < end; position = this.toOf(chosen.at(-1)!)) {
+      let best = -1;
+      for (; at < rows.length && this.fromOf(rows[at]!) <= position; at++) {
+        if (this.toOf(rows[at]!) > (best < 0 ? position : this.toOf(best))) best = rows[at]!;
+      }
+      if (best < 0) break;
+      chosen.push(best);
+    }
+    return chosen;
+  }
+}

@@ -1,0 +1,89 @@
+/**
+ * ⛔ U4. Checks the content of a restore point and its metadata. A valid digest only shows that the bytes are complete: whoever can
+ * write to the bucket can compute one. The code that uses these values asserts their invariants, and a failed assertion stops a
+ * node.
+ *
+ * @module
+ */
+
+import { isObjectName, MalformedError } from "../../../world/mod.ts";
+import {
+  isOffloaded,
+  lastNumberOf,
+  MANIFEST_SEGMENTS_MAX,
+  type MetadataState,
+  type PartitionInfo,
+  SEGMENT_NUMBER_MAX,
+} from "../../metadata/mod.ts";
+import type { Answer, RestorePoint } from "./restore_point_types.ts";
+import { parseTailName } from "./names.ts";
+
+/** The last time that a `Date` can show, in milliseconds since 1970. */
+const TIME_MS_MAX = 8.64e15;
+/** A topic's name is one part of an object's name. */
+const TOPIC_NAME = /^[!-.0-~]{1,255}$/;
+
+/** @throws {MalformedError} if a name or a number is impossible. */
+export function mustBeValidRestorePoint({ partitions, startMs, tails, timeMs }: RestorePoint): void {
+  if (Math.max(timeMs, startMs) > TIME_MS_MAX) throw invalid("time", Math.max(timeMs, startMs));
+  for (const tail of tails) {
+    if (!isObjectName(tail) || parseTailName(`folder/${tail}`) === null) {
+      throw invalid("object name", tail);
+    }
+  }
+  for (const { first, name, second } of partitions) {
+    const isOrdered = (first.segment - second.segment || first.position - second.position) <= 0;
+    if (!isAnswer(first) || !isAnswer(second) || !isOrdered) {
+      throw invalid("end of the partition", name);
+    }
+  }
+}
+
+/** @throws {MalformedError} if a name is impossible, or a partition's segments are inconsistent. */
+export function mustBeValidState({ topics }: MetadataState): void {
+  const folders = new Set<string>();
+  for (const { name, partitions } of topics.values()) {
+    if (!TOPIC_NAME.test(name)) throw invalid("topic name", name);
+    if (partitions.length === 0) throw invalid("number of partitions of the topic", name);
+    for (const partition of partitions) mustBeValidPartition(partition, folders);
+  }
+  for (const folder of folders) {
+    if (!isObjectName(folder) || folder.includes("/")) throw invalid("folder", folder);
+  }
+}
+
+/** Adds the folders that it names to `folders`. */
+function mustBeValidPartition({ name, segments }: PartitionInfo, folders: Set<string>): void {
+  const open = segments.at(-1);
+  if (
+    open?.count !== null || !Number.isSafeInteger(open.baseOffset) ||
+    open.number > SEGMENT_NUMBER_MAX
+  ) {
+    throw invalid("open segment of the partition", name);
+  }
+  for (const [at, segment] of segments.entries()) {
+    const { count, length, manifest, number, sha256, stored } = segment;
+    const isRange = manifest !== undefined && isOffloaded(segment) && count !== null &&
+      manifest.segmentCount >= 1 && manifest.segmentCount <= MANIFEST_SEGMENTS_MAX &&
+      number + manifest.segmentCount - 1 <= manifest.lastNumber;
+    if (manifest !== undefined && !isRange) throw invalid("folded range of the partition", name);
+    if (stored !== null && sha256 === null) throw invalid("folder", stored);
+    if (stored !== null) folders.add(stored);
+    const next = segments[at + 1];
+    if (
+      next !== undefined &&
+      (count === null || count > length! || lastNumberOf(segment) >= next.number)
+    ) {
+      throw invalid("sealed segment of the partition", name);
+    }
+  }
+}
+
+function isAnswer({ offset, position, segment }: Answer): boolean {
+  return segment <= SEGMENT_NUMBER_MAX && offset <= position;
+}
+
+function invalid(what: string, value: number | string): MalformedError {
+  const shown = JSON.stringify(typeof value === "string" ? value.slice(0, 200) : value);
+  return new MalformedError(`It has an invalid ${what}: ${shown}.`);
+}

@@ -1,0 +1,69 @@
+import assert from "node:assert/strict";
+import { SimClock } from "../../../tests/sim/world/mod.ts";
+import { type ObjectStore, ObjectStoreError, PAGE_OBJECTS_MAX } from "../../../world/mod.ts";
+import { ScanStore } from "./scan_store.ts";
+
+const OBJECT = { name: "a", lengthBytes: 1, modifiedMs: 0, isArchived: false };
+
+/** A scan of a store with full pages. `fails`: whether the request with this number, from 1 on, fails. */
+function scanOf(fails: (request: number) => boolean) {
+  const clock = new SimClock(), calls = { count: 0 };
+  const page = { objects: Array(PAGE_OBJECTS_MAX).fill(OBJECT), hasMore: true };
+  const answering = <T>(result: T) => () =>
+    fails(++calls.count)
+      ? Promise.reject(new ObjectStoreError("unavailable", "503"))
+      : Promise.resolve(result);
+  const store: ObjectStore = {
+    url: "s3://backups",
+    list: answering(page),
+    head: answering(null),
+    get: answering({ bytes: new Uint8Array(0), lengthBytes: 0 }),
+    folders: answering([]),
+    nowMs: answering(0),
+    put: answering(undefined),
+    copy: answering(undefined),
+    delete: answering(undefined),
+    deleteMany: answering(undefined),
+  };
+  const scan = new ScanStore({ clock, store, everyMs: 60_000 }, new AbortController().signal);
+  const list = async (pages: number) => {
+    for (let left = pages; left > 0; left--) await scan.store.list("");
+  };
+  return {
+    calls,
+    clock,
+    scan,
+    list: (pages: number) => clock.settle(list(pages), { maxMs: 10_000_000 }),
+  };
+}
+
+Deno.test("ScanStore lists 5,000 objects a second, and a small bucket without a pause", async () => {
+  const { clock, list } = scanOf(() => false), beganMs = clock.nowMs();
+  await list(1);
+  assert.equal(clock.nowMs(), beganMs);
+  await list(50);
+  assert.equal(clock.nowMs() - beganMs, 10_000);
+});
+
+Deno.test("ScanStore ends a long scan although one request in 1,000 fails", async () => {
+  const { calls, list } = scanOf((request) => request % 1000 === 0);
+  await list(25_000);
+  assert.equal(calls.count, 25_025);
+});
+
+Deno.test("ScanStore gives up on a dead bucket after the retries that the scan has earned", async () => {
+  for (const [good, retries] of [[99, 0], [250, 2], [5000, 20]] as const) {
+    const { calls, list } = scanOf((request) => request > good);
+    await assert.rejects(list(Infinity), { kind: "unavailable" });
+    assert.equal(calls.count, good + 1 + retries);
+  }
+});
+
+Deno.test("ScanStore repeats no deletion, and no read of a scan that has just begun", async () => {
+  const { calls, clock, list, scan } = scanOf((request) => request > 500);
+  await list(500);
+  await assert.rejects(clock.settle(scan.store.deleteMany(["a"])), { kind: "unavailable" });
+  scan.begin();
+  await assert.rejects(list(1), { kind: "unavailable" });
+  assert.equal(calls.count, 502);
+});

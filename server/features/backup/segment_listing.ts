@@ -1,0 +1,90 @@
+/**
+ * Lists the objects of segments in parts, so that nobody has to hold the names of all that are folded.
+ *
+ * @module
+ */
+
+import {
+  listObjects,
+  type ObjectInfo,
+  type ObjectStore,
+  PAGE_OBJECTS_MAX,
+} from "../../../world/mod.ts";
+import { forEachConcurrently } from "../../common/mod.ts";
+import { isFolded, type PartitionInfo, type SegmentInfo } from "../../metadata/mod.ts";
+import { segmentIdOf, segmentNamesFrom, segmentObjectName, topicPrefixOf } from "./names.ts";
+import { SCAN_LIMIT } from "./scan_store.ts";
+
+/** Where to list. */
+export interface ListSource {
+  readonly store: Pick<ObjectStore, "list">;
+  readonly folder: string;
+}
+
+type Partition = Pick<PartitionInfo, "topicEpoch" | "name" | "segments">;
+
+/** Returns the objects of the segments from the number `from` up to `last` by name, and perhaps those of their other generations. */
+export async function listEntries(
+  { folder, store }: ListSource,
+  { from, last, partition }: {
+    partition: Omit<Partition, "segments">;
+    from: number;
+    last: SegmentInfo;
+  },
+): Promise<Map<string, ObjectInfo>> {
+  const id = { partition: partition.name, topicEpoch: partition.topicEpoch };
+  const { after, prefix } = segmentNamesFrom(folder, { ...id, segment: from });
+  const end = segmentObjectName(folder, segmentIdOf(partition, last));
+  const listed = new Map<string, ObjectInfo>();
+  for await (const object of listObjects(store, prefix, after)) {
+    if (object.name <= end) listed.set(object.name, object);
+    // The segments of a full manifest are exactly one page.
+    if (object.name >= end) break;
+  }
+  return listed;
+}
+
+/**
+ * Visits the objects of all segments of these partitions that aren't folded, and perhaps others of their topics. Topics
+ * without folded ranges share the pages of one list. The others take a request for each partition.
+ */
+export async function listUnfolded(
+  source: ListSource,
+  partitions: Iterable<Partition>,
+  visit: (object: ObjectInfo) => void,
+): Promise<void> {
+  const topics = Map.groupBy(partitions, (each) => topicPrefixOf(source.folder, each));
+  const hasRanges = ({ segments }: Partition) => segments.some(isFolded);
+  const folded = new Map(topics.entries().filter(([, ofTopic]) => ofTopic.some(hasRanges)));
+  const plain = [...topics.keys()].filter((prefix) => !folded.has(prefix)).sort();
+  for (let after = plain[0]; after !== undefined;) {
+    const objects = listObjects(source.store, `${source.folder}/segments/`, after);
+    after = undefined;
+    let skipped = 0;
+    for await (const object of objects) {
+      const topic = object.name.replace(/\d+\/[^/]+$/, "");
+      skipped = topics.has(topic) ? 0 : skipped + 1;
+      if (skipped === 0 && !folded.has(topic)) visit(object);
+      // A topic that was deleted, or that a restore leaves out, may have millions of objects, too.
+      else if (folded.has(topic) || skipped >= PAGE_OBJECTS_MAX) {
+        after = plain.find((prefix) => prefix > object.name);
+        break;
+      }
+    }
+  }
+  await forEachConcurrently(folded.values().flatMap((ofTopic) => ofTopic), async (partition) => {
+    for (const run of unfoldedRunsOf(partition)) {
+      const span = { partition, from: run[0]!.number, last: run.at(-1)! };
+      (await listEntries(source, span)).forEach((object) => visit(object));
+    }
+  }, SCAN_LIMIT);
+}
+
+function unfoldedRunsOf({ segments }: Partition): SegmentInfo[][] {
+  const runs: SegmentInfo[][] = [[]];
+  for (const segment of segments) {
+    if (isFolded(segment)) runs.push([]);
+    else if (segment.count !== null) runs.at(-1)!.push(segment);
+  }
+  return runs.filter(({ length }) => length > 0);
+}

@@ -1,0 +1,72 @@
+import assert from "node:assert/strict";
+import { batchOf, crc32cByTables as crc32c } from "../../../storage/mod.ts";
+import { SimBucket } from "../../../tests/sim/world/mod.ts";
+import { ByteWriter, MalformedError } from "../../../world/mod.ts";
+import { DataObjectWriter, readBlocks, readTailIndex } from "./data_object.ts";
+import { reduceTail } from "./tail_erasure.ts";
+
+const NAME = "id/tail/days/2026-12-22/100107000-n2-6f3a91c0-482";
+
+/** A bucket with one shared object. Each partition has one record in it: its own name. */
+async function bucketWith(partitions: readonly string[], { repeats = 1 } = {}) {
+  const bucket = new SimBucket(), parts = { store: bucket.store(), crc32c };
+  const writer = new DataObjectWriter(null, crc32c), body = new ByteWriter().raw(writer.start);
+  for (const partition of partitions) {
+    const { bytes, count, entryCount } = batchOf(
+      new TextEncoder().encode(partition.repeat(repeats)),
+    );
+    writer.add({ bytes, count, entryCount, firstPosition: 7, firstOffset: 5 });
+    writer.endChunk({ partition, topicEpoch: 1, segment: 3, baseOffset: 100 });
+    body.raw(bytes);
+  }
+  await parts.store.put(NAME, body.raw(writer.end()).view);
+  return { bucket, parts, pieces: await readTailIndex(parts, NAME) };
+}
+
+Deno.test("reduceTail() keeps the given pieces with their places, and nothing else", async () => {
+  const { bucket, parts, pieces } = await bucketWith(["first", "secret", "last"]);
+  const kept = [pieces[0]!, pieces[2]!], records = await readBlocks(parts, NAME, kept);
+  assert.ok(await reduceTail(parts, { name: NAME, kept }));
+  const copy = `${NAME}-r2`, copied = await readTailIndex(parts, copy);
+  assert.deepEqual(bucket.names(), [copy]);
+  assert.deepEqual(copied, kept.map((piece, index) => ({ ...piece, at: copied[index]!.at })));
+  assert.deepEqual(await readBlocks(parts, copy, copied), records);
+  assert.ok(!new TextDecoder().decode(bucket.objects.get(copy)!.bytes).includes("secret"));
+  assert.ok(await reduceTail(parts, { name: copy, kept: copied.slice(1) }));
+  assert.deepEqual(bucket.names(), [`${NAME}-r1`]);
+});
+
+Deno.test("reduceTail() keeps the original until the bucket lists the copy", async () => {
+  const { bucket, parts, pieces } = await bucketWith(["kept", "secret"]);
+  bucket.listLagMs = 1000;
+  assert.equal(await reduceTail(parts, { name: NAME, kept: pieces.slice(0, 1) }), false);
+  assert.ok(bucket.objects.has(NAME));
+});
+
+Deno.test("reduceTail() keeps the original if the copy is damaged", async () => {
+  const { bucket, parts, pieces } = await bucketWith(["kept", "secret"]);
+  bucket.onChange = ({ name }) => void (bucket.objects.get(name)!.bytes[pieces[0]!.at + 5]! ^= 1);
+  await assert.rejects(reduceTail(parts, { name: NAME, kept: pieces.slice(0, 1) }), MalformedError);
+  assert.ok(bucket.objects.has(NAME));
+});
+
+Deno.test("reduceTail() reads a large object in small parts", async () => {
+  const { bucket, parts, pieces } = await bucketWith([..."abcdefgh"], { repeats: 700_000 });
+  const kept = pieces.filter(({ partition }) => partition !== "d"), lengths: number[] = [];
+  const get: typeof parts.store.get = async (name, range) => {
+    const result = await parts.store.get(name, range);
+    lengths.push(result.bytes.length);
+    return result;
+  };
+  assert.ok(await reduceTail({ crc32c, store: { ...parts.store, get } }, { name: NAME, kept }));
+  assert.ok(Math.max(...lengths) <= 2 * 1024 * 1024, `${lengths}`);
+  const copied = await readTailIndex(parts, bucket.names()[0]!);
+  assert.equal(copied.map(({ partition }) => partition).join(""), "abcefgh");
+});
+
+Deno.test("reduceTail() writes no copy of a damaged original", async () => {
+  const { bucket, parts, pieces } = await bucketWith(["kept", "secret"]);
+  bucket.objects.get(NAME)!.bytes[pieces[0]!.at + 5]! ^= 1;
+  await assert.rejects(reduceTail(parts, { name: NAME, kept: pieces.slice(0, 1) }), MalformedError);
+  assert.deepEqual(bucket.names(), [NAME]);
+});

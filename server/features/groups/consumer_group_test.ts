@@ -1,0 +1,429 @@
+import assert from "node:assert/strict";
+import fc from "fast-check";
+import { partitionId, type SubscribedTopic } from "./assignor.ts";
+import {
+  ConsumerGroup,
+  type ConsumerHeartbeat,
+  type HeartbeatResult,
+  JOINS,
+  LEAVES,
+  RESTARTS,
+} from "./consumer_group.ts";
+import { GroupError } from "./group_error.ts";
+
+const SESSION_MS = 45_000;
+const REBALANCE_MS = 10_000;
+const idOf = (number: number) => `00000000-0000-5000-8000-${String(number).padStart(12, "0")}`;
+const LOGS = idOf(1);
+
+/** What a client knows. */
+interface Client {
+  memberId: string;
+  epoch: number;
+  owned: string[];
+}
+
+/** A group whose saves take as long as the test wants, and its clients. */
+class Scene {
+  readonly topics: Map<string, SubscribedTopic> = new Map();
+  version = 0;
+  nowMs = 0;
+  group: ConsumerGroup;
+  readonly clients: Map<string, Client> = new Map();
+  /** Saves that aren't durable yet. */
+  readonly saving: { record: string; done: (error: unknown) => void }[] = [];
+  /** What the next coordinator would find. */
+  durable: string | null = null;
+  isSlow = false;
+  /** Whether the matches of regular expressions are known. */
+  isResolved = true;
+  #ids = 0;
+
+  constructor(partitions = 4) {
+    this.setTopic("logs", partitions, 1);
+    this.group = new ConsumerGroup(this.#parts);
+  }
+
+  get #parts(): ConstructorParameters<typeof ConsumerGroup>[0] {
+    const version = () => this.version;
+    return {
+      groupId: "g",
+      newId: () => `id${++this.#ids}`,
+      onResize: () => {},
+      topics: {
+        get version() {
+          return version();
+        },
+        find: (name) => this.topics.get(name),
+        matching: (pattern) =>
+          this.isResolved
+            ? [...this.topics.keys()].filter((name) => name.startsWith(pattern))
+            : null,
+      },
+      save: (record, done) => {
+        this.saving.push({
+          record: JSON.stringify(record),
+          done: (error) => done(this.nowMs, error),
+        });
+        if (!this.isSlow) this.store();
+      },
+    };
+  }
+
+  setTopic(name: string, partitions: number, id: number): void {
+    this.topics.set(name, { id: idOf(id), name, partitions });
+    this.version++;
+  }
+
+  store(error: unknown = null): void {
+    for (const { done, record } of this.saving.splice(0)) {
+      if (error === null) this.durable = record;
+      done(error);
+    }
+  }
+
+  /** Another node coordinates the group, and knows what is durable. */
+  moveOn(): void {
+    this.saving.length = 0;
+    this.group.close(new GroupError("unavailable", "moved"));
+    this.group = this.durable === null
+      ? new ConsumerGroup(this.#parts)
+      : ConsumerGroup.restore(this.#parts, JSON.parse(this.durable), this.nowMs);
+  }
+
+  /** Sends a heartbeat, and returns the answer: an error's problem, or `null` if there is none yet. */
+  beat(who: string, fields: Partial<ConsumerHeartbeat> = {}): HeartbeatResult | string | null {
+    const client = this.clients.get(who) ?? { memberId: who, epoch: JOINS, owned: [] };
+    this.clients.set(who, client);
+    const { epoch, memberId, owned } = client;
+    const isJoining = epoch === JOINS;
+    let answer: HeartbeatResult | Error | null = null;
+    const reply = (result: HeartbeatResult | Error) => {
+      assert.equal(answer, null, "there is one answer");
+      answer = result;
+      if (result instanceof Error) return;
+      client.epoch = result.epoch;
+      if (result.partitions !== null) client.owned = [...result.partitions];
+    };
+    const request = {
+      ...{ memberId, epoch, owned, instanceId: null, clientId: who, clientHost: "h" },
+      rebalanceTimeoutMs: isJoining ? REBALANCE_MS : null,
+      topics: isJoining ? ["logs"] : null,
+      ...{ pattern: null, assignor: null },
+      ...fields,
+    };
+    try {
+      this.group.heartbeat(request, reply, this.nowMs);
+    } catch (error) {
+      reply(error as GroupError);
+    }
+    const result = answer as HeartbeatResult | Error | null;
+    if (!(result instanceof Error)) return result;
+    const { problem } = result as GroupError;
+    if (problem === "fencedEpoch" || problem === "unknownMember") {
+      Object.assign(client, { epoch: JOINS, owned: [] });
+    }
+    return problem;
+  }
+
+  /** All clients send heartbeats until nothing changes. */
+  settle(): void {
+    for (let round = 0; round < 6; round++) for (const who of this.clients.keys()) this.beat(who);
+    assert.equal(this.group.state, this.clients.size === 0 ? "empty" : "stable");
+  }
+
+  shares(): Record<string, string> {
+    return Object.fromEntries(
+      [...this.clients].map(([who, { owned }]) => [
+        who,
+        owned.map((each) => each.split("/")[1]).sort().join(""),
+      ]),
+    );
+  }
+
+  /** What a client is told that commits offsets of a partition of `logs`. "": it was allowed. */
+  commit(who: string, index: number, epoch = this.clients.get(who)!.epoch): string {
+    const member = {
+      memberId: this.clients.get(who)!.memberId,
+      generation: epoch,
+      instanceId: null,
+    };
+    try {
+      this.group.mustAllowCommit(member, this.nowMs);
+      this.group.mustOwn(member, partitionId(LOGS, index));
+      return "";
+    } catch (error) {
+      return (error as GroupError).problem;
+    }
+  }
+}
+
+Deno.test("ConsumerGroup shares partitions, and gives none to a new owner before the old one lets go", () => {
+  const scene = new Scene();
+  scene.beat("a");
+  assert.deepEqual(scene.shares(), { a: "0123" });
+  scene.beat("b");
+  assert.deepEqual(scene.shares(), { a: "0123", b: "" }, "b waits");
+  const { epoch } = scene.clients.get("a")!;
+  scene.beat("a");
+  assert.deepEqual(scene.shares(), { a: "01", b: "" });
+  assert.equal(
+    scene.clients.get("a")!.epoch,
+    epoch,
+    "it is in the old epoch until it says that it let go",
+  );
+  scene.beat("b");
+  assert.deepEqual(scene.shares(), { a: "01", b: "" });
+  assert.equal(scene.commit("a", 3), "", "it may commit what it gives up");
+  scene.beat("a");
+  assert.equal(scene.commit("a", 3, epoch), "staleEpoch");
+  scene.beat("b");
+  assert.deepEqual(scene.shares(), { a: "01", b: "23" });
+  assert.equal(scene.commit("a", 3), "staleEpoch");
+  assert.equal(scene.commit("a", 1, epoch), "", "it has owned this all the time");
+  assert.equal(scene.commit("b", 3), "");
+  assert.equal(scene.beat("a", { epoch: LEAVES }) !== null, true);
+  scene.clients.delete("a");
+  scene.settle();
+  assert.deepEqual(scene.shares(), { b: "0123" });
+});
+
+Deno.test("ConsumerGroup removes members that are silent, or keep what others shall have", () => {
+  const scene = new Scene();
+  scene.beat("a");
+  scene.beat("b");
+  scene.beat("a");
+  scene.nowMs += REBALANCE_MS;
+  scene.group.tick(scene.nowMs);
+  assert.equal(scene.commit("a", 0), "unknownMember", "a has never let go");
+  scene.beat("b");
+  assert.deepEqual(scene.shares().b, "0123");
+  scene.nowMs += SESSION_MS - 1;
+  scene.group.tick(scene.nowMs);
+  assert.equal(scene.group.state, "stable");
+  scene.nowMs += 1;
+  scene.group.tick(scene.nowMs);
+  assert.equal(scene.group.state, "empty");
+  assert.equal(scene.beat("b"), "unknownMember");
+});
+
+Deno.test("ConsumerGroup keeps the place of a static member that restarts", () => {
+  const scene = new Scene();
+  const first = { instanceId: "i" };
+  scene.beat("a", first);
+  scene.beat("b");
+  scene.settle();
+  const before = scene.shares();
+  assert.equal(scene.beat("c", first), "unreleasedInstance");
+  scene.beat("a", { epoch: RESTARTS, ...first });
+  scene.beat("b");
+  scene.beat("c", first);
+  assert.deepEqual(scene.shares(), { ...before, c: before.a });
+  assert.equal(scene.beat("a", { epoch: 2 }), "unknownMember");
+});
+
+Deno.test("ConsumerGroup follows new partitions, new topics and those that are created again", () => {
+  const scene = new Scene();
+  scene.beat("a", { topics: ["logs", "later"], pattern: "ord" });
+  scene.setTopic("logs", 6, 1);
+  scene.beat("a");
+  assert.deepEqual(scene.shares().a, "012345");
+  scene.setTopic("later", 1, 2);
+  scene.setTopic("orders", 1, 3);
+  scene.setTopic("other", 1, 4);
+  scene.beat("a");
+  assert.deepEqual(scene.shares().a, "00012345");
+  scene.setTopic("logs", 2, 5);
+  scene.beat("a");
+  scene.beat("a");
+  assert.deepEqual(scene.clients.get("a")!.owned.map((id) => id.slice(-3)).sort(), [
+    "2/0",
+    "3/0",
+    "5/0",
+    "5/1",
+  ]);
+});
+
+Deno.test("ConsumerGroup tells nobody of partitions before that is durable", () => {
+  const scene = new Scene();
+  scene.isSlow = true;
+  assert.equal(scene.beat("a"), null);
+  scene.store(new Error("disk full"));
+  assert.deepEqual(scene.shares(), { a: "" });
+  assert.equal(scene.beat("a"), null);
+  scene.store();
+  assert.deepEqual(scene.shares(), { a: "0123" });
+});
+
+Deno.test("ConsumerGroup repeats an answer that was lost, and refuses older members", () => {
+  const scene = new Scene();
+  scene.beat("a");
+  scene.beat("b");
+  scene.beat("a");
+  const lost = { ...scene.clients.get("a")! };
+  scene.beat("a");
+  assert.ok(scene.clients.get("a")!.epoch > lost.epoch);
+  scene.clients.set("a", lost);
+  scene.settle();
+  assert.deepEqual(scene.shares(), { a: "01", b: "23" });
+  assert.equal(
+    scene.beat("a", { epoch: 1, owned: null }),
+    "fencedEpoch",
+    "it doesn't say what it has",
+  );
+});
+
+Deno.test("ConsumerGroup shares partitions less often while many members come", () => {
+  const scene = new Scene(150);
+  const names = Array.from({ length: 150 }, (_, i) => `m${i}`);
+  const epochs = new Set<number>();
+  for (const who of names) {
+    scene.beat(who);
+    epochs.add(scene.group.generation);
+  }
+  assert.ok(epochs.size < 110, `${epochs.size} epochs`);
+  assert.equal(scene.group.state, "reconciling");
+  scene.nowMs += 1000;
+  scene.settle();
+  assert.ok(Object.values(scene.shares()).every((share) => share !== ""));
+});
+
+Deno.test("ConsumerGroup keeps what members have while their regular expressions aren't resolved", () => {
+  const scene = new Scene();
+  const byPattern = { topics: [], pattern: "lo" };
+  scene.beat("a", byPattern);
+  scene.beat("b", byPattern);
+  scene.settle();
+  const before = scene.shares();
+  scene.isResolved = false;
+  scene.moveOn();
+  scene.group.leave({ memberId: "b", instanceId: null }, scene.nowMs);
+  scene.beat("a");
+  assert.equal(scene.shares().a, before.a);
+  scene.isResolved = true;
+  scene.clients.delete("b");
+  scene.settle();
+  assert.equal(scene.shares().a, "0123");
+});
+
+Deno.test("ConsumerGroup gives a regular expression only those topics that the member may see", () => {
+  const scene = new Scene();
+  scene.setTopic("orders", 1, 2);
+  scene.setTopic("orders-secret", 1, 3);
+  const isVisible = (name: string) => name !== "orders-secret";
+  const byPattern = { topics: [], pattern: "ord" };
+  scene.beat("a", { ...byPattern, isVisible });
+  const ownedBy = (who: string) =>
+    scene.clients.get(who)!.owned.map((id) => id.slice(-3)).sort().join();
+  assert.equal(ownedBy("a"), "2/0");
+  scene.beat("b", byPattern);
+  scene.beat("b");
+  assert.equal(ownedBy("b"), "3/0", "somebody else may see it");
+  // Its rights have changed.
+  scene.beat("a", { isVisible: () => true });
+  scene.group.leave({ memberId: "b", instanceId: null }, scene.nowMs);
+  scene.beat("a", { isVisible: () => true });
+  assert.equal(ownedBy("a"), "2/0,3/0");
+  scene.beat("a", { isVisible });
+  scene.beat("a", { isVisible });
+  assert.equal(ownedBy("a"), "2/0");
+});
+
+Deno.test("ConsumerGroup gives a member with a regular expression nothing new until its next heartbeat", () => {
+  const scene = new Scene();
+  scene.setTopic("orders", 1, 2);
+  const isVisible = (name: string) => name !== "orders-secret";
+  scene.beat("a", { topics: [], pattern: "ord", isVisible });
+  scene.beat("b", { topics: ["logs"] });
+  scene.settle();
+  scene.moveOn();
+  scene.setTopic("orders-secret", 1, 3);
+  scene.beat("b");
+  assert.deepEqual([...scene.group.targetOf("a")].map((id) => id.slice(-3)), ["2/0"]);
+  scene.beat("a", { isVisible });
+  assert.deepEqual([...scene.group.targetOf("a")].map((id) => id.slice(-3)), ["2/0"]);
+});
+
+Deno.test("ConsumerGroup refuses what clients of the protocol never send", () => {
+  const scene = new Scene();
+  for (
+    const fields of [{ owned: null }, { topics: null }, { epoch: -3 }, { rebalanceTimeoutMs: null }]
+  ) {
+    assert.equal(scene.beat("a", fields), "invalidRequest", JSON.stringify(fields));
+  }
+  assert.equal(scene.beat("a", { assignor: "mine" }), "unsupportedAssignor");
+  assert.equal(scene.group.isNew, true);
+});
+
+Deno.test("ConsumerGroup never has two owners of a partition, whatever happens", () => {
+  const event = fc.oneof(
+    { weight: 8, arbitrary: fc.record({ kind: fc.constant("beat" as const), who: fc.nat(3) }) },
+    { weight: 2, arbitrary: fc.record({ kind: fc.constant("lost" as const), who: fc.nat(3) }) },
+    { weight: 1, arbitrary: fc.record({ kind: fc.constant("leave" as const), who: fc.nat(3) }) },
+    {
+      weight: 1,
+      arbitrary: fc.record({ kind: fc.constant("move" as const), who: fc.constant(0) }),
+    },
+    { weight: 1, arbitrary: fc.record({ kind: fc.constant("topic" as const), who: fc.nat(5) }) },
+    { weight: 1, arbitrary: fc.record({ kind: fc.constant("slow" as const), who: fc.nat(1) }) },
+    { weight: 2, arbitrary: fc.record({ kind: fc.constant("store" as const), who: fc.nat(3) }) },
+  );
+  const property = fc.property(fc.array(event, { maxLength: 60 }), (events) => {
+    const scene = new Scene();
+    const check = () => {
+      const owned = [...scene.clients.values()].flatMap(({ owned }) => owned);
+      assert.equal(new Set(owned).size, owned.length, JSON.stringify([...scene.clients]));
+    };
+    for (const { kind, who: number } of events) {
+      const who = `m${number}`;
+      if (kind === "beat") scene.beat(who);
+      else if (kind === "lost") {
+        const before = { ...scene.clients.get(who) ?? { memberId: who, epoch: JOINS, owned: [] } };
+        scene.beat(who);
+        scene.clients.set(who, before);
+      } else if (kind === "leave") {
+        if (scene.clients.get(who)?.epoch) scene.beat(who, { epoch: LEAVES });
+        scene.clients.delete(who);
+      } else if (kind === "move") scene.moveOn();
+      else if (kind === "topic") scene.setTopic("logs", 2 + number, 1);
+      else if (kind === "slow") scene.isSlow = number === 1;
+      else scene.store(number === 0 ? new Error("no majority") : null);
+      check();
+    }
+    scene.isSlow = false;
+    scene.store();
+    scene.nowMs += SESSION_MS - 1;
+    // Those that left without an answer are still members.
+    for (let round = 0; round < 4; round++) for (const who of scene.clients.keys()) scene.beat(who);
+    scene.nowMs += 2;
+    scene.group.tick(scene.nowMs);
+    for (let round = 0; round < 4; round++) {
+      for (const who of scene.clients.keys()) {
+        scene.beat(who);
+        check();
+      }
+    }
+    if (scene.clients.size === 0) return;
+    scene.settle();
+    const owned = [...scene.clients.values()].flatMap(({ owned }) => owned);
+    assert.equal(owned.length, scene.topics.get("logs")!.partitions);
+  });
+  fc.assert(property, { numRuns: 1000 });
+});
+
+Deno.test("ConsumerGroup takes no longer subscriptions than fit into its record, also later", () => {
+  const scene = new Scene();
+  const topics = Array.from({ length: 1200 }, (_, i) => `${i}`.padStart(1000, "x"));
+  assert.equal(scene.beat("a", { topics }), "full");
+  scene.beat("a");
+  scene.beat("b");
+  scene.settle();
+  const { durable } = scene;
+  assert.equal(scene.beat("a", { topics }), "full");
+  assert.equal(scene.durable, durable, "nothing has changed");
+  const half = topics.slice(0, 700);
+  assert.notEqual(scene.beat("a", { topics: half }), "full");
+  assert.notEqual(scene.beat("a", { topics: half.slice(1) }), "full", "it replaces the last one");
+  assert.equal(scene.beat("b", { topics: half }), "full");
+  assert.notEqual(scene.beat("b"), "full", "it stays in the group");
+});

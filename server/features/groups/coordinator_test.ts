@@ -1,0 +1,612 @@
+import assert from "node:assert/strict";
+import { fake } from "../../../tests/helpers/fake.ts";
+import { type KeyedMessage, keyedMessagesOf } from "../../../tests/helpers/keyed_messages.ts";
+import { noStorageQuotas } from "../../../tests/helpers/no_storage_quotas.ts";
+import { loopbackPeers } from "../../../tests/helpers/rpc/mod.ts";
+import { silentLogger } from "../../../world/mod.ts";
+import { SeededRandom, SimClock } from "../../../tests/sim/world/mod.ts";
+import {
+  NO_QUOTA,
+  NotLeaderError,
+  OffsetOutOfRangeError,
+  SegmentClosedError,
+} from "../../common/mod.ts";
+import type { KeyedMessages } from "../../records/mod.ts";
+import {
+  type Cursors,
+  INTERNAL_OFFSETS_TOPIC,
+  OffsetTable,
+  decodeEntry,
+  POSITION_BYTES,
+} from "./offsets/mod.ts";
+import {
+  METADATA_FORMAT,
+  QueueTable,
+  type SegmentInfo,
+  type TopicInfo,
+  UserTable,
+} from "../../metadata/mod.ts";
+import type { Attempt, Routes } from "../../partitions/mod.ts";
+import type { JoinRequest } from "./classic_group.ts";
+import { GroupCoordinator, NAME_CHARS_MAX, NOBODY } from "./coordinator.ts";
+import { GroupCalls, serveGroups } from "./group_calls.ts";
+import type { GroupProblem } from "./group_error.ts";
+import { GROUP_BYTES } from "./group_shares.ts";
+
+const DAY_MS = 24 * 3600 * 1000;
+const JOIN: JoinRequest = {
+  ...{ memberId: "", instanceId: null, clientId: "c", clientHost: "h", protocolType: "consumer" },
+  ...{ sessionTimeoutMs: 10_000, rebalanceTimeoutMs: 10_000 },
+  ...{ canRepeat: false, canSkipAssignment: false },
+  protocols: [{ name: "range", metadata: new Uint8Array(0) }],
+};
+
+const TOPIC_ID = "00000000-0000-5000-8000-000000000001";
+const TOPIC = fake<TopicInfo>({ name: "t", partitions: [{}] });
+
+/** Two nodes and the topic of cursors, without disks and network. */
+class Pair {
+  readonly clock = new SimClock();
+  readonly metadata = {
+    state: {
+      topics: new Map([["t", TOPIC]]),
+      format: METADATA_FORMAT,
+      users: new UserTable(),
+      queues: new QueueTable(),
+    },
+    topicsVersion: 1,
+  };
+  readonly #log: KeyedMessage[] = [];
+  /** The number of entries in each append. */
+  readonly appended: number[] = [];
+  /** With the appends that are on their way. */
+  readonly #accepted = { endOffset: 0 };
+  /** The first segment of the topic `t`: a later one after it was deleted and created again. */
+  topicEpoch = 1;
+  /** The open segment, and the node that leads it. */
+  #open = { number: 1, leader: 1, count: null };
+  readonly #segments = [this.#open];
+  readonly nodes: {
+    coordinator: GroupCoordinator;
+    calls: GroupCalls;
+    awaits: Promise<void>;
+    table: OffsetTable;
+  }[];
+
+  /** `groupBytes`: the quotas of some users. */
+  constructor({ groupBytes = {} }: { groupBytes?: Record<string, number | null> } = {}) {
+    for (const [name, bytes] of Object.entries(groupBytes)) {
+      const quota = { ...NO_QUOTA, groupBytes: bytes };
+      this.metadata.state.users.byName.set(name, { name, quota, credentials: [], version: 1 });
+    }
+    this.nodes = [1, 2].map((nodeId) => this.#node(nodeId));
+  }
+
+  #node(nodeId: number): Pair["nodes"][number] {
+    const table = new OffsetTable();
+    const partitionNow = (name: string) => ({
+      name,
+      index: 0,
+      topic: TOPIC,
+      topicEpoch: this.topicEpoch,
+      segments: name === INTERNAL_OFFSETS_TOPIC ? this.#segments : [],
+    });
+    /** An append is on its way until this resolves. */
+    const node = { awaits: Promise.resolve(), table };
+    const routes = fake<Routes>({
+      nodeId,
+      partitionNow,
+      isDeleted: ({ topicEpoch }: { topicEpoch: number }) => topicEpoch < this.topicEpoch,
+      topicIds: { of: () => TOPIC_ID },
+      mustFindPartition: (name: string) => Promise.resolve(partitionNow(name)),
+      changeOf: () => new Promise<void>((resolve) => this.clock.after(20, resolve)),
+      callLeader: (_: string, attempt: Attempt<unknown>) =>
+        attempt(this.#open as SegmentInfo, 1000),
+      peers: loopbackPeers((leader) => serveGroups(() => this.nodes[leader - 1]!.coordinator)),
+      segments: {
+        led: () => {
+          if (this.#open.leader !== nodeId) return undefined;
+          return this.#led(this.#open.number, node);
+        },
+      },
+    });
+    const cursors = fake<Cursors>({
+      table,
+      refresh: async () => {
+        await Promise.resolve();
+        while (table.end < this.#log.length) {
+          table.apply(decodeEntry(this.#log[table.end]!), table.end);
+        }
+      },
+      positionsOf: async (cursor: string) => {
+        await cursors.refresh();
+        const living = [...table.positions(cursor)]
+          .filter(({ partition }) => partition.topicEpoch === this.topicEpoch);
+        return new Map(living.map((place) => [place.partition.name, place]));
+      },
+    });
+    const coordinator: GroupCoordinator = new GroupCoordinator({
+      ...{ routes, cursors, clock: this.clock, random: new SeededRandom(`${nodeId}`) },
+      logger: silentLogger,
+      storageQuotas: noStorageQuotas(this.clock),
+      ...{
+        initialDelayMs: () => 0,
+        isLive: () => true,
+        assumedCoordinator: () => null,
+        register: () => Promise.resolve(),
+        passOn: (group, moves, owner) => calls.commitGroupOffsets(group, moves, owner),
+      },
+      metadata: this.metadata,
+    });
+    const calls: GroupCalls = new GroupCalls({
+      ...{ clock: this.clock, coordinator: () => coordinator, cursors, routes },
+      register: () => Promise.resolve(),
+      offsets: () => Promise.resolve({ first: 0, next: 10 }),
+    });
+    return Object.assign(node, { calls, coordinator });
+  }
+
+  #led(number: number, node: { awaits: Promise<void> }) {
+    return {
+      number,
+      baseOffset: 0,
+      writer: {
+        log: this.#accepted,
+        hasLease: true,
+        allCommitted: () => Promise.resolve(),
+        mustWait: () => null,
+        confirmHighWatermark: () => Promise.resolve(this.#open.number === number),
+      },
+      appendKeyedMessages: async (batch: KeyedMessages) => {
+        const entries = keyedMessagesOf(batch, this.#accepted.endOffset);
+        this.#accepted.endOffset += entries.length;
+        this.appended.push(entries.length);
+        await node.awaits;
+        if (this.#open.number !== number) throw new SegmentClosedError("sealed");
+        this.#log.push(...entries);
+      },
+    };
+  }
+
+  moveTo(leader: number): void {
+    this.#open = { number: this.#open.number + 1, leader, count: null };
+    this.#segments.push(this.#open);
+    this.#accepted.endOffset = this.#log.length;
+    for (const { coordinator } of this.nodes) coordinator.check();
+  }
+
+  commit(node: number, offset: number, member = NOBODY): Promise<unknown[]> {
+    const offsets = [{ partition: "t", offset, leaderEpoch: 3, metadata: "mine" }];
+    return this.nodes[node - 1]!.coordinator.commit("g", member, offsets);
+  }
+
+  async committed(node: number): Promise<number | undefined> {
+    const found = await this.nodes[node - 1]!.coordinator.positionsOf("g", ["t"]);
+    return found.get("t")?.offset;
+  }
+}
+
+const refused = (problem: GroupProblem) => ({ problem });
+
+Deno.test("GroupCoordinator never lets an old coordinator commit behind a new one", async () => {
+  const pair = new Pair();
+  await pair.clock.settle(pair.commit(1, 50));
+  // Node 1 stands still with a commit of 100.
+  let goOn = () => {};
+  pair.nodes[0]!.awaits = new Promise((resolve) => goOn = resolve);
+  const late = pair.commit(1, 100);
+  late.catch(() => {});
+  await pair.clock.settle(pair.committed(2));
+  pair.moveTo(2);
+  assert.equal(await pair.clock.settle(pair.committed(2)), 50);
+  await pair.clock.settle(pair.commit(2, 200));
+  goOn();
+  await assert.rejects(pair.clock.settle(late), NotLeaderError);
+  const member = { memberId: "m", generation: 1, instanceId: null };
+  await assert.rejects(pair.clock.settle(pair.commit(1, 101, member)), NotLeaderError);
+  assert.equal(await pair.clock.settle(pair.committed(1)), 200);
+});
+
+Deno.test("GroupCoordinator passes on what somebody commits who isn't a member, as tools do", async () => {
+  const pair = new Pair();
+  await pair.clock.settle(pair.commit(1, 50));
+  pair.moveTo(2);
+  assert.deepEqual(await pair.clock.settle(pair.commit(1, 60)), [null]);
+  assert.equal(await pair.clock.settle(pair.committed(2)), 60);
+  const [, second] = pair.nodes;
+  await pair.clock.settle(second!.coordinator.join("g", JOIN));
+  await assert.rejects(pair.clock.settle(pair.commit(1, 70)), refused("unknownMember"));
+});
+
+Deno.test("GroupCoordinator goes on with the members of the one before", async () => {
+  const pair = new Pair();
+  const [first, second] = pair.nodes.map(({ coordinator }) => coordinator);
+  const { memberId, generation } = await pair.clock.settle(first!.join("g", JOIN));
+  const member = { memberId, generation, instanceId: null };
+  const assignments = [{ memberId, assignment: Uint8Array.of(7) }];
+  const request = { ...member, protocol: null, protocolType: null, assignments };
+  await pair.clock.settle(first!.sync("g", request));
+  await assert.rejects(pair.clock.settle(pair.commit(1, 1)), refused("unknownMember"));
+  pair.moveTo(2);
+  await pair.clock.settle(second!.heartbeat("g", member));
+  await pair.clock.settle(pair.commit(2, 5, member));
+  await assert.rejects(pair.clock.settle(pair.commit(2, 6)), refused("unknownMember"));
+  const synced = await pair.clock.settle(second!.sync("g", request));
+  assert.deepEqual(synced.assignment, Uint8Array.of(7));
+  await assert.rejects(pair.clock.settle(second!.delete(null, "g")), refused("notEmpty"));
+  await pair.clock.settle(second!.leave("g", [member]));
+  await pair.clock.settle(second!.delete(null, "g"));
+  assert.equal(await pair.clock.settle(pair.committed(1)), undefined);
+  assert.deepEqual(await pair.clock.settle(second!.list()), []);
+});
+
+Deno.test("GroupCoordinator has members go on waiting while nobody else has coordinated", async () => {
+  for (const leaders of [[1, 1], [2, 1]]) {
+    const pair = new Pair();
+    const [{ coordinator }] = pair.nodes as [Pair["nodes"][number]];
+    const { memberId } = await pair.clock.settle(coordinator.join("g", JOIN));
+    const second = coordinator.join("g", JOIN).then(() => "joined", () => "asks the next one");
+    await pair.clock.runFor(5);
+    leaders.forEach((leader) => pair.moveTo(leader));
+    const again = coordinator.join("g", { ...JOIN, memberId }).catch(() => {});
+    await pair.clock.settle(Promise.all([second, again]));
+    assert.equal(await second, leaders[0] === 1 ? "joined" : "asks the next one");
+  }
+});
+
+Deno.test("GroupCoordinator forgets groups that had no members for seven days", async () => {
+  const pair = new Pair();
+  const [{ coordinator }] = pair.nodes as [Pair["nodes"][number]];
+  await pair.clock.settle(pair.commit(1, 5));
+  for (const [days, offset] of [[6, 5], [2, undefined]] as const) {
+    await pair.clock.runFor(days * DAY_MS);
+    await pair.clock.settle(coordinator.expire());
+    assert.equal(await pair.clock.settle(pair.committed(1)), offset);
+  }
+});
+
+Deno.test("GroupCoordinator forgets a large group in several appends", async () => {
+  const pair = new Pair();
+  const [{ coordinator, table }] = pair.nodes as [Pair["nodes"][number]];
+  const moves = Array.from({ length: 2500 }, (_, i) => ({
+    ...{ cursor: "g", partition: { topicEpoch: 1, name: `t/${i + 1}` }, offset: 1 },
+    note: { leaderEpoch: -1, metadata: "", committedMs: pair.clock.wallMs() },
+  }));
+  for (const forget of [() => coordinator.delete(null, "g"), () => coordinator.expire()]) {
+    await pair.clock.settle(coordinator.move(null, "g", moves, ""));
+    await pair.clock.runFor(8 * DAY_MS);
+    pair.appended.length = 0;
+    await pair.clock.settle(forget());
+    assert.deepEqual([pair.appended, [...table.positions()]], [[1000, 1000, 500], []]);
+  }
+});
+
+Deno.test("GroupCoordinator forgets no old commit that a new one is about to replace", async () => {
+  const pair = new Pair();
+  const node = pair.nodes[0]!;
+  await pair.clock.settle(pair.commit(1, 5));
+  await pair.clock.runFor(8 * DAY_MS);
+  node.awaits = new Promise((resolve) => pair.clock.after(100, resolve));
+  const committed = pair.commit(1, 6);
+  await pair.clock.runFor(1);
+  await pair.clock.settle(Promise.all([committed, node.coordinator.expire()]));
+  assert.equal(await pair.clock.settle(pair.committed(1)), 6);
+});
+
+Deno.test("GroupCoordinator writes tombstones for the cursors of a deleted topic, and not of the next one", async () => {
+  const pair = new Pair();
+  const [{ coordinator, table }] = pair.nodes as [Pair["nodes"][number]];
+  await pair.clock.settle(pair.commit(1, 5));
+  pair.topicEpoch++;
+  await pair.clock.settle(pair.commit(1, 6));
+  await pair.clock.settle(coordinator.expire());
+  assert.equal(await pair.clock.settle(pair.committed(1)), 6);
+  assert.deepEqual(table.partitions, [{ name: "t", topicEpoch: 2 }]);
+});
+
+Deno.test("GroupCoordinator lets others have their turn while it looks for old commits", async () => {
+  const { clock, nodes } = new Pair();
+  const { coordinator } = nodes[0]!;
+  const offsets = Array.from({ length: 10_000 }, (_, i) => (
+    { partition: `t/${i}`, offset: 5, leaderEpoch: -1, metadata: "" }
+  ));
+  await clock.settle(coordinator.commit("g", NOBODY, offsets));
+  let turns = 0;
+  const soon = clock.soon.bind(clock);
+  clock.soon = (task) => {
+    turns++;
+    return soon(task);
+  };
+  await clock.settle(coordinator.expire());
+  assert.equal(turns, 10);
+});
+
+Deno.test("GroupCoordinator lists no groups that only have offsets of deleted topics", async () => {
+  const pair = new Pair();
+  const [{ coordinator }] = pair.nodes as [Pair["nodes"][number]];
+  const names = async () =>
+    (await pair.clock.settle(coordinator.list())).map(({ groupId }) => groupId);
+  await pair.clock.settle(pair.commit(1, 5));
+  assert.deepEqual(await names(), ["g"]);
+  pair.topicEpoch++;
+  // It can't be described or deleted, either.
+  await assert.rejects(pair.clock.settle(coordinator.delete(null, "g")), refused("unknownGroup"));
+  assert.deepEqual(await names(), []);
+});
+
+Deno.test("GroupCoordinator answers who joins a group while it is deleted", async () => {
+  const pair = new Pair();
+  const [{ coordinator }] = pair.nodes as [Pair["nodes"][number]];
+  const { memberId } = await pair.clock.settle(coordinator.join("g", JOIN));
+  await pair.clock.settle(coordinator.leave("g", [{ memberId, instanceId: null }]));
+  pair.nodes[0]!.awaits = new Promise((resolve) => pair.clock.after(10, resolve));
+  const deleted = coordinator.delete(null, "g");
+  await pair.clock.runFor(5);
+  const joined = [coordinator.join("g", JOIN), coordinator.join("g", JOIN)];
+  await pair.clock.settle(deleted);
+  await pair.clock.settle(Promise.all(joined));
+});
+
+Deno.test("GroupCoordinator keeps a commit that is on its way while it looks for old ones", async () => {
+  const pair = new Pair();
+  const [node] = pair.nodes as [Pair["nodes"][number]];
+  await pair.clock.settle(pair.commit(1, 5));
+  await pair.clock.runFor(8 * DAY_MS);
+  node.awaits = new Promise((resolve) => pair.clock.after(10, resolve));
+  const committed = pair.commit(1, 6);
+  await pair.clock.runFor(5);
+  const expired = node.coordinator.expire();
+  await pair.clock.settle(Promise.all([committed, expired]));
+  assert.equal(await pair.clock.settle(pair.committed(1)), 6);
+});
+
+Deno.test("GroupCoordinator remembers no group only because it has refused its offsets", async () => {
+  const pair = new Pair();
+  const [{ coordinator }] = pair.nodes as [Pair["nodes"][number]];
+  await pair.clock.settle(pair.commit(1, 5));
+  await pair.clock.settle(coordinator.expire());
+  await pair.clock.runFor(8 * DAY_MS);
+  await pair.clock.settle(pair.commit(1, 2 ** 60));
+  await pair.clock.settle(coordinator.expire());
+  assert.equal(await pair.clock.settle(pair.committed(1)), undefined);
+});
+
+Deno.test("GroupCoordinator counts the seven days from when the last member has left", async () => {
+  const pair = new Pair();
+  const [node] = pair.nodes as [Pair["nodes"][number]];
+  const { coordinator } = node;
+  const { memberId, generation } = await pair.clock.settle(
+    coordinator.join("g", { ...JOIN, sessionTimeoutMs: 1_800_000 }),
+  );
+  const member = { memberId, generation, instanceId: null };
+  const assignments = [{ memberId, assignment: Uint8Array.of(7) }];
+  const request = { ...member, protocol: null, protocolType: null, assignments };
+  await pair.clock.settle(coordinator.sync("g", request));
+  await pair.clock.settle(pair.commit(1, 5, member));
+  for (let hours = 0; hours < 8 * 24; hours += 0.25) {
+    await pair.clock.runFor(DAY_MS / 96);
+    await pair.clock.settle(coordinator.heartbeat("g", member));
+    await pair.clock.settle(coordinator.expire());
+  }
+  await pair.clock.runFor(1_700_000);
+  node.awaits = new Promise((resolve) => pair.clock.after(10, resolve));
+  await pair.clock.settle(coordinator.leave("g", [member]));
+  await pair.clock.settle(coordinator.expire());
+  assert.equal(await pair.clock.settle(pair.committed(1)), 5);
+});
+
+const NO_CHANGE = {
+  rebalanceTimeoutMs: null,
+  topics: null,
+  pattern: null,
+  assignor: null,
+  owned: null,
+};
+const BEAT = { memberId: "m", instanceId: null, clientId: "c", clientHost: "h", ...NO_CHANGE };
+const FIRST_BEAT = { ...BEAT, epoch: 0, rebalanceTimeoutMs: 10_000, topics: ["t"], owned: [] };
+
+Deno.test("GroupCoordinator goes on with members whose partitions it assigns", async () => {
+  const pair = new Pair();
+  const [first, second] = pair.nodes.map(({ coordinator }) => coordinator);
+  const { epoch, partitions } = await pair.clock.settle(first!.consumerHeartbeat("g", FIRST_BEAT));
+  assert.deepEqual(partitions, [`${TOPIC_ID}/0`]);
+  const member = { memberId: "m", generation: epoch, instanceId: null };
+  await pair.clock.settle(pair.commit(1, 5, member));
+  pair.moveTo(2);
+  assert.deepEqual(await pair.clock.settle(pair.commit(2, 6, member)), [null]);
+  const answer = await pair.clock.settle(second!.consumerHeartbeat("g", { ...BEAT, epoch }));
+  assert.equal(answer.epoch, epoch);
+  await assert.rejects(pair.clock.settle(pair.commit(2, 7)), refused("unknownMember"));
+  const described = await pair.clock.settle(second!.describe(null, "g"));
+  assert.deepEqual(described!.members.map(({ partitions }) => partitions), [[["t", [0]]]]);
+  const deleted = await pair.clock.settle(second!.deleteOffsets(null, "g", ["t", "other"]));
+  assert.deepEqual([...deleted], ["t"]);
+});
+
+Deno.test("GroupCoordinator counts a regular expression in the share of who sends it", async () => {
+  const { clock, nodes: [node] } = new Pair();
+  const subscribe = (user: string, name: string) => {
+    const beat = { ...FIRST_BEAT, pattern: `${name}.*` };
+    return clock.settle(node!.coordinator.consumerHeartbeat(name, beat, user));
+  };
+  await assert.rejects(async () => {
+    for (let i = 0; i < 1000; i++) await subscribe("mallory", `m${i}`);
+  }, /regular expressions are in use/);
+  await subscribe("alice", "a");
+});
+
+Deno.test("GroupCoordinator lets a group change its protocol while it has no members", async () => {
+  const pair = new Pair();
+  const [{ coordinator }] = pair.nodes as [Pair["nodes"][number]];
+  const { generation, memberId } = await pair.clock.settle(coordinator.join("g", JOIN));
+  const beat = () => pair.clock.settle(coordinator.consumerHeartbeat("g", FIRST_BEAT));
+  await assert.rejects(beat(), refused("unknownGroup"));
+  const member = { memberId, generation, instanceId: null };
+  await pair.clock.settle(coordinator.leave("g", [member]));
+  const { epoch } = await beat();
+  assert.ok(epoch > generation, "commits of the old members are refused");
+  await assert.rejects(
+    pair.clock.settle(coordinator.join("g", JOIN)),
+    refused("inconsistentProtocol"),
+  );
+  await pair.clock.settle(coordinator.consumerHeartbeat("g", { ...BEAT, epoch: -1 }));
+  assert.ok((await pair.clock.settle(coordinator.join("g", JOIN))).generation > epoch);
+});
+
+Deno.test("GroupCoordinator refuses only the offset that no partition can have", async () => {
+  const pair = new Pair();
+  const [{ coordinator }] = pair.nodes as [Pair["nodes"][number]];
+  const offsets = [2 ** 60, 7].map((offset) => ({
+    ...{ partition: "t", offset, leaderEpoch: 3, metadata: "" },
+  }));
+  const errors = await pair.clock.settle(coordinator.commit("g", NOBODY, offsets));
+  assert.ok(errors[0] instanceof OffsetOutOfRangeError);
+  assert.equal(errors[1], null);
+  assert.equal(await pair.clock.settle(pair.committed(1)), 7);
+});
+
+Deno.test("GroupCoordinator takes a negative offset for none, as KafkaJS commits it", async () => {
+  const pair = new Pair();
+  await pair.clock.settle(pair.commit(1, 7));
+  for (const none of [-1, -2]) {
+    assert.deepEqual(await pair.clock.settle(pair.commit(1, none)), [null]);
+    assert.equal(await pair.clock.settle(pair.committed(1)), undefined);
+  }
+});
+
+const OFFSET = { partition: "t", offset: 1, leaderEpoch: -1, metadata: "" };
+
+Deno.test("GroupCoordinator forgets the oldest groups of a user without room, and nobody else's", async () => {
+  const pair = new Pair({ groupBytes: { mallory: 50 * POSITION_BYTES, alice: null } });
+  const [{ coordinator, table }] = pair.nodes as [Pair["nodes"][number]];
+  const commit = (group: string, caller: string) =>
+    pair.clock.settle(coordinator.commit(group, NOBODY, [OFFSET], caller));
+  assert.deepEqual(await commit("alice", "alice"), [null]);
+  for (let i = 0; i < 200; i++) {
+    assert.deepEqual(await commit(`m${i}`, "mallory"), [null]);
+    // It is used again and again, so it is never the oldest.
+    assert.deepEqual(await commit("used", "mallory"), [null]);
+  }
+  await pair.clock.settle(pair.committed(1));
+  const left = [...table.names.keys()];
+  assert.ok(left.length > 20 && left.length <= 50, `${left.length}`);
+  for (const name of ["alice", "used", "m199", "m198"]) assert.ok(left.includes(name), name);
+  assert.ok(!left.includes("m0"));
+  // The next coordinator knows who has what.
+  pair.moveTo(2);
+  await pair.clock.settle(pair.nodes[1]!.coordinator.commit("alice", NOBODY, [OFFSET], "mallory"));
+  await pair.clock.settle(pair.committed(2));
+  assert.equal(pair.nodes[1]!.table.names.get("alice")!.owner, "alice");
+});
+
+Deno.test("GroupCoordinator refuses a user whose groups all have members, and lets these go on", async () => {
+  const groupBytes = { mallory: 3 * GROUP_BYTES, alice: null };
+  const pair = new Pair({ groupBytes });
+  const [{ coordinator }] = pair.nodes as [Pair["nodes"][number]];
+  const join = (group: string, caller: string, bytes = 0) => {
+    const protocols = [{ name: "range", metadata: new Uint8Array(bytes) }];
+    const request = { ...JOIN, sessionTimeoutMs: 1_800_000, protocols };
+    return pair.clock.settle(coordinator.join(group, request, caller));
+  };
+  await assert.rejects(join("long", "mallory", 100_000), refused("full"));
+  const members = [await join("m1", "mallory"), await join("m2", "mallory")];
+  await assert.rejects(join("m3", "mallory"), refused("full"));
+  await join("alice", "alice", 100_000);
+  const [{ generation, memberId }] = members as [typeof members[number]];
+  const member = { memberId, generation, instanceId: null };
+  await pair.clock.settle(coordinator.heartbeat("m1", member));
+  // What nobody uses makes room.
+  await pair.clock.settle(coordinator.leave("m1", [member]));
+  await pair.clock.runFor(2000);
+  await join("m3", "mallory");
+});
+
+Deno.test("GroupCoordinator gives the groups of a removed user to the next one who uses them", async () => {
+  const pair = new Pair({ groupBytes: { old: null, alice: 10 * POSITION_BYTES } });
+  const [{ coordinator, table }] = pair.nodes as [Pair["nodes"][number]];
+  const commit = async (group: string, caller: string) => {
+    await pair.clock.settle(coordinator.commit(group, NOBODY, [OFFSET], caller));
+    await pair.clock.settle(pair.committed(1));
+  };
+  for (const group of ["g1", "g2"]) await commit(group, "old");
+  await commit("g1", "alice");
+  assert.equal(table.names.get("g1")!.owner, "old");
+  pair.metadata.state.users.byName.delete("old");
+  await commit("g1", "alice");
+  assert.equal(table.names.get("g1")!.owner, "alice");
+  // Nobody uses the other one, so it goes when room is needed.
+  for (let i = 0; i < 10; i++) await commit(`a${i}`, "alice");
+  assert.ok(!table.names.has("g2"));
+  assert.ok(table.names.has("g1") || table.names.has("a9"));
+});
+
+Deno.test("GroupCoordinator counts a group for the user who joins it after its owner was removed", async () => {
+  const pair = new Pair({ groupBytes: { old: null, alice: null } });
+  const [{ coordinator, table }] = pair.nodes as [Pair["nodes"][number]];
+  const beat = (memberId: string, caller: string) =>
+    pair.clock.settle(coordinator.consumerHeartbeat("g", { ...FIRST_BEAT, memberId }, caller));
+  await beat("m1", "old");
+  pair.metadata.state.users.byName.delete("old");
+  await beat("m2", "alice");
+  await pair.clock.settle(pair.committed(1));
+  assert.equal(table.names.get("g")!.owner, "alice");
+  assert.equal(table.shares.usedBy("old"), 0);
+});
+
+Deno.test("GroupCalls asks the coordinator on another node, and tells why a group refuses it", async () => {
+  const pair = new Pair();
+  const { calls } = pair.nodes[1]!;
+  assert.equal(await pair.clock.settle(calls.describe("g")), null);
+  const beat = (epoch: number) =>
+    pair.clock.settle(
+      pair.nodes[0]!.coordinator.consumerHeartbeat(
+        "g",
+        { ...FIRST_BEAT, memberId: "m", epoch },
+        "",
+      ),
+    );
+  await beat(0);
+  const described = await pair.clock.settle(calls.describe("g"));
+  assert.deepEqual(described!.members.map(({ id }) => id), ["m"]);
+  assert.deepEqual((await pair.clock.settle(calls.members(null))).map(({ group }) => group), ["g"]);
+  await assert.rejects(pair.clock.settle(calls.delete("g")), refused("notEmpty"));
+  await assert.rejects(pair.clock.settle(calls.commitGroupOffsets("g", [], "")), refused("unknownMember"));
+  await beat(-1);
+  await pair.clock.settle(calls.delete("g"));
+  await assert.rejects(pair.clock.settle(calls.delete("g")), refused("unknownGroup"));
+});
+
+Deno.test("GroupCoordinator writes no name that nobody could read", async () => {
+  const { clock, nodes } = new Pair();
+  const { coordinator } = nodes[0]!;
+  const longest = "x".repeat(NAME_CHARS_MAX);
+  const move = (name: string) => clock.settle(coordinator.move(null, name, [], ""));
+  await assert.rejects(move(`${longest}x`), refused("invalidGroup"));
+  await move(longest);
+});
+
+Deno.test("GroupCoordinator counts a long request in its owner's share while it waits, and keeps none of it", async () => {
+  const bytes = 1_000_000;
+  const pair = new Pair({ groupBytes: { mallory: 1.5 * bytes } });
+  const [{ coordinator, table }] = pair.nodes as [Pair["nodes"][number]];
+  const buffer = new Uint8Array(bytes).fill(7);
+  const counted: string[] = [];
+  const join = (group: string, id: string) =>
+    coordinator.join(group, {
+      ...JOIN,
+      protocols: [{ name: "range", metadata: buffer.subarray(0, 3) }],
+      held: { bytes, onCounted: () => counted.push(id) },
+    }, "mallory");
+  const first = await pair.clock.settle(coordinator.join("g", JOIN, "mallory"));
+  // It waits for the first member.
+  const waiting = join("g", "waiting");
+  await assert.rejects(pair.clock.settle(join("other", "refused")), refused("full"));
+  await pair.clock.runFor(1);
+  assert.deepEqual(counted, ["waiting"]);
+  buffer.fill(0);
+  const { memberId } = first;
+  const { members } = await pair.clock.settle(coordinator.join("g", { ...JOIN, memberId }));
+  assert.deepEqual(members[1]!.metadata, Uint8Array.of(7, 7, 7));
+  await pair.clock.settle(waiting);
+  assert.ok(table.shares.usedBy("mallory") < bytes / 10);
+});

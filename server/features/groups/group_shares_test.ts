@@ -1,0 +1,64 @@
+import assert from "node:assert/strict";
+import { fake } from "../../../tests/helpers/fake.ts";
+import { SimClock } from "../../../tests/sim/world/mod.ts";
+import { silentLogger } from "../../../world/mod.ts";
+import type { OffsetTable } from "./offsets/mod.ts";
+import { Shares } from "../../quotas/mod.ts";
+import { GroupShareError, GroupShares, type GroupSharesParts } from "./group_shares.ts";
+
+/** Asks for more memory where one owner has an idle group of 1,000 bytes. Returns whether that is evicted. */
+async function isEvicted(bytesMax: number): Promise<boolean> {
+  const clock = new SimClock(), shares = new Shares(bytesMax);
+  shares.add("carol", 1000);
+  const names = new Map([["idle", { owner: "carol", bytes: 1000, usedAt: 0 }]]);
+  const table = fake<OffsetTable>({ shares, names, places: () => [].values() });
+  let isForgotten = false;
+  const groups = new GroupShares({
+    clock,
+    logger: silentLogger,
+    cursors: { table },
+    metadata: () => ({ users: { byName: new Map() } }) as ReturnType<GroupSharesParts["metadata"]>,
+    liveOwnerOf: () => undefined,
+    hasMembers: () => false,
+    forget: () => Promise.resolve(void (isForgotten = true)),
+  });
+  const grow = () => Promise.try(() => groups.mustHaveCapacity("carol", 100));
+  await clock.settle(assert.rejects(groups.within(() => "carol", grow), GroupShareError));
+  return isForgotten;
+}
+
+Deno.test("GroupShares evicts no offsets because this node has a smaller memory budget", async () => {
+  assert.equal(await isEvicted(1500), true, "the share is full");
+  assert.equal(await isEvicted(500), false);
+});
+
+Deno.test("GroupShares evicts no group that commits during the search", async () => {
+  const clock = new SimClock(), shares = new Shares(1500), count = 5000;
+  shares.add("carol", 1000);
+  const names = new Map(
+    Array.from(
+      { length: count },
+      (_, usedAt) => [`g${usedAt}`, { owner: "carol", bytes: 1, usedAt }],
+    ),
+  );
+  const places = () => names.keys().map((cursor) => ({ cursor, note: null }));
+  const table = fake<OffsetTable>({ shares, names, places, placeOf: () => undefined });
+  const evicted: string[] = [];
+  const groups = new GroupShares({
+    clock,
+    logger: silentLogger,
+    cursors: { table },
+    metadata: () => ({ users: { byName: new Map() } }) as ReturnType<GroupSharesParts["metadata"]>,
+    liveOwnerOf: () => undefined,
+    hasMembers: () => false,
+    forget: (found, isIdle) => {
+      evicted.push(...found.keys().filter(isIdle));
+      if (evicted.length > 0) shares.add("carol", -1000);
+      return Promise.resolve();
+    },
+  });
+  clock.soon(() => names.get("g0")!.usedAt = count);
+  const grow = () => Promise.try(() => groups.mustHaveCapacity("carol", 100));
+  await clock.settle(groups.within(() => "carol", grow));
+  assert.deepEqual(evicted, ["g1"]);
+});

@@ -1,0 +1,49 @@
+import assert from "node:assert/strict";
+import { fake } from "../../../../tests/helpers/fake.ts";
+import { SimClock } from "../../../../tests/sim/world/mod.ts";
+import { MemoryBudget } from "../../../common/mod.ts";
+import { type Command, MetadataState } from "../../../metadata/mod.ts";
+import type { Routes } from "../../../partitions/mod.ts";
+import { Cursors, INTERNAL_OFFSETS_TOPIC } from "./committed_offsets.ts";
+import { NO_TRANSACTIONS } from "../../../replication/mod.ts";
+
+Deno.test("Cursors.refresh() ends if a recovery loses moves after their end was read", async () => {
+  const state = new MetadataState();
+  for (const topic of ["t", INTERNAL_OFFSETS_TOPIC]) {
+    const command: Command = {
+      kind: "createTopic",
+      topic,
+      replicationFactor: 1,
+      durability: null,
+      partitions: [{ leader: 1, replicas: [1] }],
+      firstSegment: 1,
+      settings: {},
+      owner: "",
+    };
+    state.apply(command, []);
+  }
+  const replies = [{ highWatermark: 3 }, {
+    bytes: new Uint8Array(0),
+    count: 0,
+    transactions: NO_TRANSACTIONS,
+  }, { highWatermark: 0 }];
+  const routes = fake<Routes>({
+    memory: new MemoryBudget(new SimClock()),
+    partitionNow: (topic: string) => state.partitions.get(topic),
+    mustFindPartition: (topic: string) => Promise.resolve(state.partitions.get(topic)!),
+    nowMs: () => 0,
+    topicIds: { of: () => "" },
+    mayMissTombstones: () => false,
+    segments: {
+      led: () => undefined,
+      replicas: { committedMessageCount: () => 0, transactionsOf: () => null },
+    },
+    callLeader: () => {
+      assert.ok(replies.length > 0, "it fetches again and again");
+      return Promise.resolve(replies.shift());
+    },
+  });
+  const cursors = new Cursors({ routes });
+  await cursors.refresh();
+  assert.deepEqual(cursors.of(state.partitions.get("t")!), new Map());
+});

@@ -1,0 +1,132 @@
+import assert from "node:assert/strict";
+import fc from "fast-check";
+import { type KeyedMessage, keyedMessagesOf } from "../../../../tests/helpers/keyed_messages.ts";
+import { crc32cByTables } from "../../../../storage/mod.ts";
+import { ValueBatches } from "../../../records/mod.ts";
+import { decodeEntry, GROUP_ITSELF } from "./offset_record.ts";
+import { OffsetTable, POSITION_BYTES } from "./offset_table.ts";
+import { OffsetAppend } from "./offset_writer.ts";
+
+/** Two lives of one topic, whose entries come in any order. */
+const PARTITIONS = [
+  { name: "t", topicEpoch: 1 },
+  { name: "t", topicEpoch: 9 },
+  { name: "u", topicEpoch: 1 },
+  GROUP_ITSELF,
+];
+const OWNERS = ["", "alice", "bob"];
+
+const steps = fc.array(
+  fc.record({
+    /** `null`: a transactional id. */
+    partition: fc.option(fc.constantFrom(...PARTITIONS)),
+    name: fc.constantFrom("a", "b"),
+    offset: fc.option(fc.nat(100), { freq: 4 }),
+    metadata: fc.option(fc.constantFrom("", "é".repeat(100))),
+    owner: fc.constantFrom(...OWNERS),
+  }),
+  { maxLength: 40, size: "max" },
+);
+
+type Steps = typeof steps extends fc.Arbitrary<infer T> ? T : never;
+
+/** The log, and the last position or state of everything in it. */
+function written(steps: Steps): { log: KeyedMessage[]; expected: Map<string, unknown> } {
+  const storageQuotas = { isLimited: () => false, charge: () => {} };
+  const parts = { storedBefore: () => -1, isNew: () => true, storageQuotas };
+  const append = new OffsetAppend(0, { parts, payer: "" });
+  const expected = new Map<string, unknown>();
+  for (const { metadata, name, offset, owner, partition } of steps) {
+    const note = metadata === null ? null : { leaderEpoch: -1, committedMs: 5, metadata };
+    if (partition === null) append.saveId(name, offset === null ? null : Uint8Array.of(offset));
+    else append.move({ partition, cursor: name, offset, note }, owner);
+    const key = JSON.stringify([partition, name]);
+    if (offset === null) expected.delete(key);
+    else expected.set(key, partition === null ? offset : { offset, note });
+  }
+  return { log: keyedMessagesOf(append.entries, 0), expected };
+}
+
+function contentsOf(table: OffsetTable): Map<string, unknown> {
+  const found = new Map<string, unknown>();
+  for (const { cursor, note, offset, partition } of table.places()) {
+    found.set(JSON.stringify([partition, cursor]), { offset, note });
+  }
+  for (const [name, { state: [byte] }] of table.transactionalIds) {
+    found.set(JSON.stringify([null, name]), byte);
+  }
+  return found;
+}
+
+Deno.test("OffsetTable has the last entry of each key, wherever it goes on in a compacted log", () => {
+  fc.assert(
+    fc.property(steps, fc.nat(40), (steps, read) => {
+      const { expected, log } = written(steps);
+      const last = new Map(log.map((message) => [`${message.key}`, message]));
+      const compacted = log.filter((message) => last.get(`${message.key}`) === message);
+      const readers = [
+        [...log.slice(0, read), ...compacted.filter(({ offset }) => offset >= read)],
+        compacted.filter(({ value }) => value !== null),
+      ];
+      for (const messages of readers) {
+        const table = new OffsetTable();
+        for (const message of messages) table.apply(decodeEntry(message), message.offset);
+        assert.deepEqual(contentsOf(table), expected);
+      }
+    }),
+    { numRuns: 500 },
+  );
+});
+
+Deno.test("OffsetTable counts for each owner what its cursors and groups take, whatever happened before", () => {
+  fc.assert(fc.property(steps, (steps) => {
+    const table = new OffsetTable();
+    for (const message of written(steps).log) table.apply(decodeEntry(message), message.offset);
+    const byOwner = new Map<string, number>();
+    for (const { cursor, note } of table.places()) {
+      const { owner } = table.names.get(cursor)!;
+      const bytes = POSITION_BYTES + cursor.length + (note?.metadata.length ?? 0);
+      byOwner.set(owner, (byOwner.get(owner) ?? 0) + bytes);
+    }
+    for (const owner of OWNERS) {
+      assert.equal(table.shares.usedBy(owner), byOwner.get(owner) ?? 0, owner);
+    }
+    table.restart();
+    assert.deepEqual([table.shares.total, table.names.size], [0, 0]);
+  }));
+});
+
+Deno.test("OffsetAppend doesn't store a long name for each partition, and charges for the tombstones", () => {
+  let charged = 0;
+  const charge = (_user: string, _account: string, bytes: number) => void (charged += bytes);
+  const storageQuotas = { isLimited: () => true, charge };
+  const parts = { storedBefore: () => -1, isNew: () => true, storageQuotas };
+  const append = new OffsetAppend(0, { parts, payer: "ann" });
+  const cursor = fc.sample(fc.string({ minLength: 1000, maxLength: 1000 }), { seed: 1 })[0]!;
+  for (let index = 0; index < 1000; index++) {
+    append.move({
+      partition: { name: `t/${index}`, topicEpoch: 1 },
+      cursor,
+      offset: 1,
+      note: null,
+    });
+  }
+  const batches = new ValueBatches({ clock: { wallMs: () => 0 }, crc32c: crc32cByTables });
+  assert.ok(batches.pack(append.entries, 0).bytes.length < 100_000);
+  assert.deepEqual(keyedMessagesOf(append.entries, 0).map(decodeEntry), append.said);
+  assert.ok(charged > 2 * 1000 * cursor.length);
+});
+
+Deno.test("OffsetTable.markUsed() makes a name the newest, also while the log doesn't grow", () => {
+  const table = new OffsetTable();
+  const step = { partition: PARTITIONS[0]!, offset: 1, metadata: "", owner: "" };
+  for (const message of written([{ ...step, name: "a" }, { ...step, name: "b" }]).log) {
+    table.apply(decodeEntry(message), message.offset);
+  }
+  const usedAt = (name: string) => table.names.get(name)!.usedAt;
+  for (const name of ["a", "b", "a", "a"]) {
+    const newest = Math.max(usedAt("a"), usedAt("b"));
+    table.markUsed(name);
+    assert.ok(usedAt(name) > newest, name);
+  }
+});

@@ -1,0 +1,232 @@
+/**
+ * Finds the gaps ahead of a queue, so that `waiting` and `lost` count jobs and not offsets. A gap is a span of offsets
+ * without a job: transaction markers, aborted messages, messages that compaction has removed, and messages that were
+ * redriven for another queue.
+ *
+ * Only the log knows them, so the scanner reads ahead: for a report, and when a queue with new offsets stands still,
+ * since retention may delete those. Offsets beyond the scanned window count as jobs. So a count is never too low.
+ *
+ * @module
+ */
+
+import type { Clock, Timer } from "../../../world/mod.ts";
+import { READ_BYTES_MAX, withLimit } from "../../common/mod.ts";
+import { isNotLeading } from "../../partitions/mod.ts";
+import type { PartitionQueues } from "./partition_queues.ts";
+import type { ReadSpan } from "./queue_reads.ts";
+import type { QueueSettings } from "./queue_settings.ts";
+import type { QueueState } from "./queue_state.ts";
+import type { Span } from "./queue_types.ts";
+import { type SpanAllowance, SPANS_MIN } from "./span_memory.ts";
+
+/** The window ends after this size of jobs, in bytes, or after this number of gaps; fewer if memory is short. */
+const WINDOW_BYTES_MAX = 8 * READ_BYTES_MAX;
+const GAPS_MAX = 8192;
+/** Read rate of all scanners of a node, in bytes per millisecond, and their burst, in bytes. */
+const BYTES_PER_MS = 4096;
+const BURST_BYTES = 4 * WINDOW_BYTES_MAX;
+/** Minimum charge for a read, in bytes. */
+const READ_COST_BYTES_MIN = 8192;
+/** A report may read this number of offsets beyond the rate: they decide whether the queue is empty. */
+const TAIL_OFFSETS_MAX = 64;
+/** A read that takes longer no longer holds up the next one, in milliseconds. */
+const READ_WAIT_MS_MAX = 200;
+/** Time for which a queue must stand still before a scan, and the wait after an incomplete one, in milliseconds. */
+const IDLE_MS = 500;
+const RETRY_MS = 5000;
+
+/** Limits the reads of a node's scanners: one at a time, at a bounded rate. */
+export class ScanLimiter {
+  readonly #clock: Clock;
+  #last: Promise<unknown> = Promise.resolve();
+  #bytes = BURST_BYTES;
+  #refilledMs = 0;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /**
+   * Runs `read`, which returns its size in bytes. Returns false, and doesn't run it, unless more than `reserveBytes`
+   * of the burst are left.
+   */
+  run(read: () => Promise<number>, reserveBytes: number): Promise<boolean> {
+    const before = this.#last;
+    const result = before.then(async () => {
+      const nowMs = this.#clock.nowMs();
+      this.#bytes = Math.min(BURST_BYTES, this.#bytes + (nowMs - this.#refilledMs) * BYTES_PER_MS);
+      this.#refilledMs = nowMs;
+      if (this.#bytes <= reserveBytes) return false;
+      const bytes = await read();
+      this.#bytes = Math.max(-BURST_BYTES, this.#bytes - Math.max(bytes, READ_COST_BYTES_MIN));
+      return true;
+    });
+    const ended = result.catch(() => {});
+    this.#last = before.then(() => withLimit(this.#clock, READ_WAIT_MS_MAX, ended));
+    return result;
+  }
+}
+
+/** The queue that a {@link GapScanner} works for. */
+export interface ScannedQueue {
+  readonly name: string;
+  readonly state: QueueState;
+  readonly settings: () => QueueSettings;
+  /** Bounds the memory of its gaps. */
+  readonly allowance: SpanAllowance;
+}
+
+/** Owns the known gaps of one `LeaderQueue`, which asks it for counts. */
+export class GapScanner {
+  readonly #partition: PartitionQueues;
+  readonly #queue: ScannedQueue;
+  /** All gaps from `#first` to the end of the last read, in order. */
+  #gaps: Span[] = [];
+  #first = 0;
+  #reads: { end: number; sizeBytes: number }[] = [];
+  /** What the gaps depend on. If one of these changes, the scan begins again. */
+  #basis: { compaction?: object | undefined; isUncommitted?: boolean } = {};
+  #scanning: Promise<boolean> | null = null;
+  #timer: Timer | null = null;
+  #hasEnded = false;
+
+  constructor(partition: PartitionQueues, queue: ScannedQueue) {
+    this.#partition = partition;
+    this.#queue = queue;
+  }
+
+  end(): void {
+    this.#hasEnded = true;
+    this.#timer?.cancel();
+  }
+
+  /** Number of jobs in a span that the queue has not looked at. Beyond the scanned window it is an upper bound. */
+  jobsIn({ end, first }: Span): number {
+    let count = Math.max(0, end - first);
+    if (count === 0) return 0;
+    for (const gap of this.#gaps) {
+      count -= Math.max(0, Math.min(end, gap.end) - Math.max(first, gap.first));
+    }
+    return count;
+  }
+
+  /** The partition has grown, or the queue has moved. A scan follows when the queue stands still. */
+  schedule(afterMs: number = IDLE_MS): void {
+    if (this.#timer !== null || this.#hasEnded) return;
+    const { stored } = this.#queue.state, { next } = stored;
+    this.#timer = this.#partition.parts.clock.after(afterMs, async () => {
+      this.#timer = null;
+      if (stored.next !== next) this.schedule();
+      else if (!await this.scan({ isForReport: false })) this.schedule(RETRY_MS);
+    });
+  }
+
+  /** Scans the window, and moves the queue past a gap at its beginning. Returns whether it is complete. Never rejects. */
+  scan({ isForReport }: { isForReport: boolean }): Promise<boolean> {
+    const { name, parts: { scanJob } } = this.#partition;
+    return this.#scanning ??= this.#scan(isForReport).catch((error) => {
+      if (!isNotLeading(error)) scanJob.failed(error, name);
+      return false;
+    }).then((isComplete) => {
+      this.#scanning = null;
+      if (isComplete || this.#hasEnded) scanJob.forget(name);
+      return isComplete;
+    });
+  }
+
+  async #scan(isForReport: boolean): Promise<boolean> {
+    const partition = this.#partition, { isUncommitted } = this.#queue.settings();
+    const { end } = partition.mustFindEndOffsets({ isUncommitted });
+    for (let first; (first = this.#advance(isUncommitted)) < end && !this.#isWindowFull;) {
+      const isTail = end - first <= TAIL_OFFSETS_MAX;
+      // Half of the burst is kept for reports.
+      const reserveBytes = !isForReport ? BURST_BYTES / 2 : isTail ? -Infinity : 0;
+      const span = { first, end };
+      const read = () => this.#read(span, isUncommitted);
+      if (!await partition.parts.scans.run(read, reserveBytes)) return false;
+      if (this.#scannedEnd <= first || this.#hasEnded) return false;
+    }
+    return true;
+  }
+
+  get #scannedEnd(): number {
+    return this.#reads.at(-1)?.end ?? this.#first;
+  }
+
+  get #isWindowFull(): boolean {
+    const bytes = this.#reads.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+    return bytes >= WINDOW_BYTES_MAX || this.#gaps.length >= this.#countGaps();
+  }
+
+  /** Reports the gaps to the allowance. Returns how many the scanner may have. */
+  #countGaps(): number {
+    const { length } = this.#gaps;
+    return Math.min(GAPS_MAX, Math.max(SPANS_MIN, length + this.#queue.allowance.hold(length)));
+  }
+
+  /** Moves the window to the queue's position. Returns the first offset that is not scanned. */
+  #advance(isUncommitted: boolean): number {
+    const partition = this.#partition, { state } = this.#queue, { stored } = state;
+    const { first } = partition.mustFindEndOffsets();
+    const { compaction } = partition.parts.routes.partitionNow(partition.name)!;
+    const isSame = compaction === this.#basis.compaction &&
+      isUncommitted === this.#basis.isUncommitted;
+    if (!isSame || stored.next < this.#first) [this.#gaps, this.#reads] = [[], []];
+    this.#basis = { compaction, isUncommitted };
+    this.#gaps = this.#gaps.filter(({ end }) => end > stored.next);
+    this.#countGaps();
+    const [gap] = this.#gaps;
+    if (gap !== undefined && gap.first <= stored.next) {
+      // With a record, the next leader doesn't count these offsets as lost either.
+      state.pass({ first: stored.next, end: gap.end, messages: [] });
+      partition.changed();
+    }
+    this.#first = stored.next;
+    this.#reads = this.#reads.filter(({ end }) => end > stored.next);
+    // What was deleted is counted by the queue's next update.
+    return this.#scannedEnd < first ? Infinity : this.#scannedEnd;
+  }
+
+  async #read(span: Span, isUncommitted: boolean): Promise<number> {
+    const partition = this.#partition;
+    const read = await partition.parts.reads.read(this, partition.name, {
+      first: span.first,
+      end: span.end,
+      aheadEnd: span.end,
+      bytesMax: READ_BYTES_MAX,
+      hasSome: false,
+      dateMs: partition.now().dateMs,
+      queue: this.#queue.name,
+      isUncommitted,
+    });
+    read.release();
+    if (read.end > span.first) this.#add(read);
+    return Math.max(read.bytes.length, read.sizeBytes);
+  }
+
+  #add({ end, first, messages, sizeBytes, unreadable }: ReadSpan): void {
+    // ⛔ Q22: unreadable messages are jobs. A take counts them as lost; as a gap they would vanish unreported.
+    const jobs = [...messages, ...unreadable].sort((a, b) => a.first - b.first);
+    const gapsMax = this.#countGaps();
+    let after = first, scannedEnd = end;
+    for (const job of [...jobs, { first: end, end }]) {
+      if (job.first > end) break;
+      if (job.first > after) this.#addGap({ first: after, end: job.first });
+      after = Math.max(after, job.end);
+      if (this.#gaps.length < gapsMax) continue;
+      scannedEnd = Math.min(after, end);
+      break;
+    }
+    this.#countGaps();
+    // Small reads are joined, so that their number is bounded.
+    const last = this.#reads.at(-1);
+    if (last === undefined || last.sizeBytes >= READ_BYTES_MAX) {
+      this.#reads.push({ end: scannedEnd, sizeBytes });
+    } else Object.assign(last, { end: scannedEnd, sizeBytes: last.sizeBytes + sizeBytes });
+  }
+
+  #addGap(gap: Span): void {
+    const isAdjacent = this.#gaps.at(-1)?.end === gap.first;
+    this.#gaps.push(isAdjacent ? { first: this.#gaps.pop()!.first, end: gap.end } : gap);
+  }
+}

@@ -1,0 +1,396 @@
+/**
+ * The queues of all partitions that this node leads. For each queue it knows which of them may have work, so a worker
+ * costs the same with one partition as with thousands.
+ *
+ * @module
+ */
+
+import {
+  type BackgroundJobs,
+  forEachConcurrently,
+  NotLeaderError,
+  REQUEST_TIMEOUT_MS,
+  type SettingValues,
+  UnavailableError,
+  UnknownQueueError,
+  wireMessage,
+  withLimit,
+} from "../../common/mod.ts";
+import {
+  type Change,
+  openSegmentOf,
+  type PartitionInfo,
+  type QueueInfo,
+  topicOfPartition,
+} from "../../metadata/mod.ts";
+import { isNotLeading } from "../../partitions/mod.ts";
+import { addTo, hasCapacity } from "./delivery.ts";
+import { ScanLimiter } from "./gap_scanner.ts";
+import type { LeaderQueue } from "./leader_queue.ts";
+import { PartitionQueues, type QueueParts } from "./partition_queues.ts";
+import type {
+  PartitionQueueReport,
+  QueueTarget,
+  TakeHere,
+  LocallyAcquired,
+  AcquiredMessages,
+} from "./queue_messages.ts";
+import { QueueReads } from "./queue_reads.ts";
+import { emptyReport } from "./queue_reports.ts";
+import { QueueSettings } from "./queue_settings.ts";
+
+/** Partitions that one take looks at, and that a report asks at a time. */
+const VISITS_MAX = 128;
+/** A take looks at no further partition after this time, and waits no longer for one to be opened, milliseconds. */
+const TAKE_MS = 200;
+/** A report opens no further queue after this time, milliseconds. Their partitions count as unavailable. */
+const REPORT_MS = 0.7 * REQUEST_TIMEOUT_MS;
+/**
+ * A report reads messages, for exact counts and the oldest time, only during this time, milliseconds, and in this number of
+ * partitions of the node at once. The next report has the results, and gets further.
+ */
+const REPORT_READS_MS = 1000;
+const REPORTS_READING_MAX = 2 * VISITS_MAX;
+/** Time that failures of the queues' background work must span before they are reported, milliseconds. */
+const GRACE_MS = 15_000;
+const NO_SETTINGS: Readonly<SettingValues> = {};
+
+/** The partitions in which a queue may have work, those that have waited for longest first. */
+class ReadyPartitions {
+  readonly partitions: Set<PartitionInfo["name"]> = new Set();
+  /** Those with a job that needs a smaller delivery. They come first, or the others' new jobs would starve it. */
+  readonly deferred: Set<PartitionInfo["name"]> = new Set();
+  version = 0;
+  readonly waiting: Set<() => void> = new Set();
+
+  add(partition: string): void {
+    this.partitions.add(partition);
+    this.wake();
+  }
+
+  wake(): void {
+    this.version++;
+    for (const wake of this.waiting) wake();
+  }
+}
+
+/** One per node. It has nothing to do until somebody uses a queue. */
+export class LeaderQueues {
+  /** Messages that queues have lost here: see `StoredQueue`. */
+  lost = 0;
+  readonly #parts: QueueParts;
+  readonly #partitions: Map<string, PartitionQueues> = new Map();
+  /** Led partitions without any message, whose queues were asked for and not opened. The first message opens them. */
+  readonly #empty: Set<string> = new Set();
+  /** By the queue's id. */
+  readonly #ready: Map<number, ReadyPartitions> = new Map();
+  readonly #settings: WeakMap<QueueInfo, QueueSettings> = new WeakMap();
+  /** Reports of single partitions that may be reading messages. */
+  #reading = 0;
+  #isStopped = false;
+
+  constructor(
+    parts:
+      & Omit<QueueParts, "onLost" | "onWork" | "reads" | "scans" | "settingsOf" | `${string}Job`>
+      & { jobs: BackgroundJobs },
+  ) {
+    // Notes: a user's wrong setting must not keep an operator from restarting a node.
+    const register = (name: string, impact: string) =>
+      parts.jobs.register({
+        name,
+        impact,
+        advice: 'See "Jobs wait in a queue" in OPERATIONS.md',
+        severity: "note",
+        graceMs: GRACE_MS,
+      });
+    this.#parts = {
+      ...parts,
+      deadLetterJob: register("dead-letter", "dead letters can't be written"),
+      delayJob: register("delayed-message", "a queue's delayed messages may be late"),
+      stateJob: register("queue-state", "workers' acknowledgements can't be stored"),
+      scanJob: register("queue-count", "a queue's counts of waiting and lost jobs may be too high"),
+      scans: new ScanLimiter(parts.clock),
+      reads: new QueueReads(parts),
+      settingsOf: (queue) => this.settingsOf(queue),
+      onLost: (count) => this.lost += count,
+      onWork: (id, partition) => this.#ready.get(id)?.add(partition),
+    };
+  }
+
+  /** What holds for the queue now. */
+  settingsOf(queue: QueueInfo): QueueSettings {
+    const given = this.#parts.metadata.state.queues.settings.get(queue.name)?.settings ??
+      NO_SETTINGS;
+    const known = this.#settings.get(queue);
+    if (known?.given === given) return known;
+    const settings = new QueueSettings(queue, { given, random: this.#parts.random });
+    this.#settings.set(queue, settings);
+    return settings;
+  }
+
+  /** `null`: anything may have changed. */
+  metadataChanged(change: Change | null): void {
+    if (this.#partitions.size + this.#ready.size + this.#empty.size === 0) return;
+    const { partitions, queues } = this.#parts.metadata.state;
+    if (change?.kind === "partition") return this.#follow(change.partition);
+    if (change !== null && change.kind !== "queues") return;
+    for (const [id, ready] of this.#ready) {
+      if (queues.byId.has(id)) continue;
+      this.#ready.delete(id);
+      ready.wake();
+    }
+    for (const name of this.#empty) if (!this.#hasQueues(name)) this.#empty.delete(name);
+    for (const name of [...this.#partitions.keys()]) this.#follow(name);
+    if (change === null) { for (const name of partitions.keys()) this.#follow(name); }
+  }
+
+  #follow(name: string): void {
+    const { metadata: { state }, routes } = this.#parts;
+    if (this.#partitions.get(name)?.follow() === false) this.#partitions.delete(name);
+    const partition = state.partitions.get(name);
+    if (partition === undefined) return;
+    const isHere = openSegmentOf(partition).leader === routes.nodeId;
+    if (!isHere) this.#empty.delete(name);
+    for (const { id } of state.queues.of(partition.topic.name).values()) {
+      // Workers that wait here must look for the new leader, too.
+      if (isHere) this.#ready.get(id)?.add(name);
+      else this.#ready.get(id)?.wake();
+    }
+  }
+
+  /** The partition has more messages. Called in every commit cycle. */
+  grown(partition: string): void {
+    if (this.#empty.size > 0 && this.#empty.delete(partition)) this.#openAll(partition);
+    if (this.#partitions.size > 0) this.#partitions.get(partition)?.grown();
+  }
+
+  /** From their first record on, the queues count what retention deletes. */
+  #openAll(name: string): void {
+    const { clock, metadata } = this.#parts;
+    for (const info of metadata.state.queues.of(topicOfPartition(name)).values()) {
+      this.#ready.get(info.id)?.add(name);
+      // The writer that calls `grown()` must not be entered again. After a failure, the next take opens the queue.
+      clock.soon(() => void this.#partitionOf(name)?.open(info).catch(() => {}));
+    }
+  }
+
+  /** Whether this node leads the partition, and it has never had a message. Then its first one calls {@link #openAll}. */
+  #noteIfEmpty(name: string): boolean {
+    const led = this.#parts.routes.segments.led(name);
+    if (led?.highWatermark !== 0 || !led.writer.mayBeEnd) return false;
+    this.#empty.add(name);
+    return true;
+  }
+
+  /** Whether the queue has nothing to do in the partition before its first message. It needs no memory and no record there. */
+  #isIdle(info: QueueInfo, { index, name }: PartitionInfo): boolean {
+    const startsAtFirst = info.fromMs === 0 || index >= info.partitions;
+    if (!startsAtFirst && !this.#partitions.get(name)?.hasBegun(info.id)) return false;
+    return this.#noteIfEmpty(name);
+  }
+
+  /** The partition's segment is about to be closed. */
+  handOver(partition: string): void {
+    this.#partitions.get(partition)?.handOver();
+  }
+
+  /** For compaction: see {@link PartitionQueues.carryLists}. @throws {NotLeaderError | UnavailableError} */
+  async carryLists(name: string, lastSegment: number): Promise<void> {
+    if (!this.#hasQueues(name)) return;
+    const partition = this.#partitionOf(name);
+    if (partition === undefined) throw new NotLeaderError(`this node doesn't lead ${name} now`);
+    await partition.carryLists(lastSegment);
+  }
+
+  /** For compaction: see {@link PartitionQueues.liveBytes}. `null`: the topic has no queues. */
+  liveBytesOf(name: string): number | null {
+    return this.#hasQueues(name) ? this.#partitionOf(name)?.liveBytes() ?? Infinity : null;
+  }
+
+  #hasQueues(partition: string): boolean {
+    return this.#parts.metadata.state.queues.of(topicOfPartition(partition)).size > 0;
+  }
+
+  get isStopped(): boolean {
+    return this.#isStopped;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    for (const partition of this.#partitions.values()) partition.end();
+    for (const ready of this.#ready.values()) ready.wake();
+  }
+
+  /** Calls `wake` when the queue has another version here. Returns what ends that. */
+  onWork({ id, version }: { id: number; version: number }, wake: () => void): () => void {
+    const ready = this.#ready.get(id);
+    if (ready?.version === version) ready.waiting.add(wake);
+    else wake();
+    return () => ready?.waiting.delete(wake);
+  }
+
+  /** Takes from one partition after the other, until the worker has enough. */
+  async take(request: TakeHere): Promise<LocallyAcquired> {
+    const { clock, metadata } = this.#parts;
+    const info = metadata.state.queues.byId.get(request.id) ?? await this.#mustFind(request.id);
+    const ready = this.#readyOf(info);
+    const { version } = ready;
+    const all = metadata.state.topics.get(info.topic)?.partitions ?? [];
+    const wanted = request.partitions &&
+      new Set(request.partitions.map((index) => all[index]?.name));
+    const visited = new Set<string>();
+    const startMs = clock.nowMs(), deadlineMs = startMs + REQUEST_TIMEOUT_MS / 2;
+    const taken: AcquiredMessages[] = [];
+    const delivery = { ...request, deadlineMs };
+    let isCut = false, isDeferred = false, problem: string | null = null;
+    const { deferred, partitions } = ready;
+    for (const name of deferred.size === 0 ? partitions : [...deferred, ...partitions]) {
+      if (visited.has(name) || wanted?.has(name) === false) continue;
+      const isDone = !hasCapacity(delivery) || visited.size === VISITS_MAX;
+      if (isDone || clock.nowMs() > startMs + TAKE_MS) {
+        isCut = true;
+        break;
+      }
+      visited.add(name);
+      deferred.delete(name);
+      // To the end at once. Otherwise all workers would follow each other through the same partitions.
+      ready.partitions.delete(name);
+      ready.partitions.add(name);
+      let mayHaveMore = true;
+      try {
+        const known = metadata.state.partitions.get(name);
+        const partition = known && !this.#isIdle(info, known) ? this.#partitionOf(name) : undefined;
+        const queue = partition &&
+          (partition.opened(info.id) ?? await this.#openSoon(partition, info));
+        if (queue) queue.payer = request.payer;
+        for (const some of await queue?.take(delivery) ?? []) {
+          taken.push(some);
+          addTo(delivery, some);
+        }
+        mayHaveMore = queue?.hasWork() ?? false;
+        isCut ||= mayHaveMore;
+        // Its next batch doesn't fit. Those of the other partitions would be read in vain, too.
+        if (mayHaveMore && delivery.delivered > 0) delivery.bytesMax = 0;
+        if (mayHaveMore && queue!.isDeferred) deferred.add(name);
+        // With other jobs the worker would stay busy, and never get this one.
+        isDeferred = request.isBusy === true && deferred.has(name);
+        if (isDeferred) break;
+      } catch (error) {
+        problem ??= wireMessage(error);
+      }
+      if (mayHaveMore) ready.partitions.add(name);
+      else ready.partitions.delete(name);
+    }
+    return { taken, version, isCut, isDeferred, problem };
+  }
+
+  #readyOf(info: QueueInfo): ReadyPartitions {
+    const known = this.#ready.get(info.id);
+    if (known !== undefined) return known;
+    const ready = new ReadyPartitions();
+    for (const led of this.#ledOf(info)) if (!this.#isIdle(info, led)) ready.add(led.name);
+    this.#ready.set(info.id, ready);
+    return ready;
+  }
+
+  #ledOf({ topic }: QueueInfo): PartitionInfo[] {
+    const { metadata, routes: { nodeId } } = this.#parts;
+    const partitions = metadata.state.topics.get(topic)?.partitions ?? [];
+    return partitions.filter((partition) => openSegmentOf(partition).leader === nodeId);
+  }
+
+  /** `undefined`: another node leads it. */
+  #partitionOf(name: string): PartitionQueues | undefined {
+    const known = this.#partitions.get(name);
+    if (known !== undefined) return known;
+    const info = this.#parts.routes.partitionNow(name);
+    if (info === undefined || openSegmentOf(info).leader !== this.#parts.routes.nodeId) return;
+    const partition = new PartitionQueues(this.#parts, info);
+    if (this.#isStopped) partition.end();
+    this.#partitions.set(name, partition);
+    return partition;
+  }
+
+  /** A partition whose last record can't be read must not hold up the others. */
+  async #openSoon(partition: PartitionQueues, info: QueueInfo): Promise<LeaderQueue> {
+    if (!partition.isOpening(info.id)) {
+      await withLimit(this.#parts.clock, TAKE_MS, partition.open(info));
+    }
+    const queue = partition.opened(info.id);
+    if (queue !== undefined) return queue;
+    throw new UnavailableError(`the queues of ${partition.name} are being read`);
+  }
+
+  /** Resolves when the change is committed. `null`: this node doesn't lead the partition, and has done nothing. */
+  async change<Result>(
+    { id, partition: name, payer }: QueueTarget,
+    apply: (queue: LeaderQueue) => Result | Promise<Result>,
+  ): Promise<{ result: Result } | null> {
+    const info = this.#parts.metadata.state.queues.byId.get(id) ?? await this.#mustFind(id);
+    try {
+      const partition = this.#partitionOf(name);
+      if (partition === undefined) return null;
+      const queue = partition.opened(id) ?? await partition.open(info);
+      queue.payer = partition.lastCaller = payer;
+      return { result: await apply(queue) };
+    } catch (error) {
+      if (isNotLeading(error)) return null;
+      throw error;
+    }
+  }
+
+  /** Reports the queues in all partitions that this node leads, as far as they can tell in time. */
+  async report(ids: readonly number[]): Promise<PartitionQueueReport[]> {
+    const { clock, metadata } = this.#parts;
+    const infos: QueueInfo[] = [];
+    for (const id of ids) {
+      const info = metadata.state.queues.byId.get(id) ?? await this.#mustFind(id).catch(() => null);
+      if (info !== null) infos.push(info);
+    }
+    const places = infos.values().flatMap((info) =>
+      this.#ledOf(info).map((led) => ({ info, led }))
+    );
+    const reports: PartitionQueueReport[] = [], slow = new Set<Promise<unknown>>();
+    const startMs = clock.nowMs();
+    await forEachConcurrently(places, async ({ info, led }) => {
+      if (clock.turns.isTimeUp) await clock.turns.next("request");
+      if (this.#isIdle(info, led)) return reports.push(emptyReport(info.id, led.index));
+      const isOpen = this.#partitions.get(led.name)?.opened(info.id) !== undefined;
+      if (!isOpen && clock.nowMs() > startMs + REPORT_MS) return;
+      const reported = this.#reportOf(info, { led, readsUntilMs: startMs + REPORT_READS_MS })
+        .then((each) => reports.push(each), () => {}).finally(() => slow.delete(reported));
+      slow.add(reported);
+      // A partition that can't be read must not hold up the others.
+      await withLimit(clock, TAKE_MS, reported);
+    }, { concurrency: VISITS_MAX });
+    const leftMs = Math.max(startMs + REQUEST_TIMEOUT_MS / 2 - clock.nowMs(), TAKE_MS);
+    await withLimit(clock, leftMs, Promise.all(slow));
+    return [...reports];
+  }
+
+  async #reportOf(
+    info: QueueInfo,
+    { led, readsUntilMs }: { led: PartitionInfo; readsUntilMs: number },
+  ): Promise<PartitionQueueReport> {
+    const partition = this.#partitionOf(led.name);
+    if (partition === undefined) throw new NotLeaderError(`this node doesn't lead ${led.name} now`);
+    if (this.#noteIfEmpty(led.name)) {
+      await partition.begin(info);
+      if (this.#isIdle(info, led)) return emptyReport(info.id, led.index);
+    }
+    const queue = partition.opened(info.id) ?? await partition.open(info);
+    const mayRead = this.#reading < REPORTS_READING_MAX && this.#parts.clock.nowMs() < readsUntilMs;
+    if (!mayRead) return await queue.report({ mayRead });
+    this.#reading++;
+    return await queue.report({ mayRead }).finally(() => this.#reading--);
+  }
+
+  /** The node that asks may have newer metadata. @throws {UnknownQueueError} */
+  async #mustFind(id: number): Promise<QueueInfo> {
+    const { metadata, routes } = this.#parts;
+    if (id > metadata.state.queues.lastId) await routes.refresh("the queue is not known here");
+    const info = metadata.state.queues.byId.get(id);
+    if (info === undefined) throw new UnknownQueueError("the queue was deleted");
+    return info;
+  }
+}

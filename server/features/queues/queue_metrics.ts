@@ -1,0 +1,154 @@
+/**
+ * The queues of the partitions that a node leads, for monitoring. The sum over all nodes is the whole.
+ *
+ * @module
+ */
+
+import type { Clock } from "../../../world/mod.ts";
+import { withLimit } from "../../common/mod.ts";
+import type { Metadata } from "../../metadata/mod.ts";
+import {
+  counter,
+  defineMetrics,
+  defineRowMetrics,
+  gauge,
+  highestUse,
+  type Metrics,
+} from "../../metrics/mod.ts";
+import type { LeaderQueues } from "./leader_queues.ts";
+import { DELAYED_MAX } from "./delay_lists.ts";
+import { queueReport } from "./queue_reports.ts";
+
+/** Queues are looked at no more often, and whoever asks waits no longer for it, milliseconds. */
+const AGE_MS_MAX = 5000;
+const WAIT_MS_MAX = 200;
+/** Queues in the metrics: those that are blocked or near a limit, then those with most waiting messages. */
+const ROWS_MAX = 1000;
+
+/** A queue, in the partitions that one node leads. */
+export interface QueueRow {
+  queue: string;
+  topic: string;
+  waiting: number;
+  taken: number;
+  delayed: number;
+  /** The most delayed messages in one partition. */
+  delayedMost: number;
+  /** Attempts that have failed and were repeated, since the queue began. */
+  retried: number;
+  /** Workers that have messages; at most 100 are counted. */
+  workers: number;
+  deadLetters: number;
+  /** The age of the first waiting message; 0: none waits. */
+  oldestMs: number;
+  /** So many messages are delayed that it gives out no newer ones. */
+  isFull: boolean;
+  /** Why dead letters can't be written, or delayed messages will be late or lost. */
+  problem: string | null;
+}
+
+/** What the numbers come from. */
+export interface QueueMeterParts {
+  readonly clock: Clock;
+  readonly metadata: Pick<Metadata, "state">;
+  readonly led: Pick<LeaderQueues, "lost" | "report">;
+}
+
+/** Caches the numbers of the queues, for the metrics and the node's status. */
+export class QueueMeter {
+  readonly #parts: QueueMeterParts;
+  #known = { rows: [] as QueueRow[], atMs: -Infinity };
+  #looking: Promise<void> | null = null;
+  readonly metrics: Metrics = [
+    defineMetrics({
+      walrus_queue_lost_messages_total: counter(
+        "Messages that were deleted before a queue had finished them.",
+        () => this.#parts.led.lost,
+      ),
+    }),
+    defineRowMetrics({ rows: () => this.now(), labels: ["queue", "topic"] }, {
+      walrus_queue_available_messages: gauge("Messages ready for delivery.", (row) => row.waiting),
+      walrus_queue_in_flight_messages: gauge("Messages leased to workers.", (row) => row.taken),
+      walrus_queue_delayed_messages: gauge("Messages that are not due yet.", (row) => row.delayed),
+      walrus_queue_workers: gauge("Workers that hold leases, up to 100.", (row) => row.workers),
+      walrus_queue_redeliveries: gauge(
+        "Redeliveries since the queue was created. The count moves with a partition's leader: sum all nodes.",
+        (row) => row.retried,
+      ),
+      walrus_queue_dead_letter_messages: gauge(
+        "Dead-lettered messages that were not redriven.",
+        (row) => row.deadLetters,
+      ),
+      walrus_queue_oldest_message_age_seconds: gauge(
+        "Age of the oldest available message.",
+        (row) => row.oldestMs / 1000,
+      ),
+      walrus_queue_blocked: gauge(
+        "1 if the queue is full, can't dead-letter, or may lose delayed messages.",
+        isBlocked,
+      ),
+    }),
+    {
+      limit: "delayed_messages",
+      what: "delayed messages of one queue and partition",
+      advice:
+        "At the limit the queue delivers no newer messages until some are due. Add partitions",
+      max: DELAYED_MAX,
+      use: async () =>
+        highestUse(
+          (await this.now()).map(({ delayedMost, queue, topic }) => ({
+            used: delayedMost,
+            by: { topic, queue },
+          })),
+        ),
+    },
+  ];
+
+  constructor(parts: QueueMeterParts) {
+    this.#parts = parts;
+  }
+
+  /** Never rejects. */
+  async now(): Promise<readonly QueueRow[]> {
+    const { clock, metadata } = this.#parts;
+    if (metadata.state.queues.byId.size === 0) return [];
+    if (clock.nowMs() - this.#known.atMs > AGE_MS_MAX) {
+      this.#looking ??= this.#look().finally(() => this.#looking = null);
+      await withLimit(clock, WAIT_MS_MAX, this.#looking);
+    }
+    return this.#known.rows;
+  }
+
+  async #look(): Promise<void> {
+    const { clock, led, metadata } = this.#parts;
+    const byId = new Map(metadata.state.queues.byId);
+    const all = Map.groupBy(await led.report([...byId.keys()]), ({ id }) => id);
+    const rows = [...all].map(([id, reports]): QueueRow => {
+      const report = queueReport(byId.get(id)!, { reports, count: 0 }), { oldestMs } = report;
+      return {
+        queue: report.queue,
+        topic: report.topic,
+        waiting: report.waiting,
+        taken: report.taken,
+        delayed: report.delayed,
+        delayedMost: reports.reduce((most, { delayed }) => Math.max(most, delayed), 0),
+        retried: report.retried,
+        workers: report.workers.length,
+        deadLetters: report.deadLetters + report.dying,
+        oldestMs: oldestMs === null ? 0 : Math.max(0, Math.round(clock.wallMs() - oldestMs)),
+        isFull: report.isFull,
+        problem: report.problem,
+      };
+    });
+    rows.sort((a, b) => urgencyOf(b) - urgencyOf(a) || b.waiting - a.waiting);
+    this.#known = { rows: rows.slice(0, ROWS_MAX), atMs: clock.nowMs() };
+  }
+}
+
+function isBlocked({ isFull, problem }: QueueRow): boolean {
+  return isFull || problem !== null;
+}
+
+function urgencyOf(row: QueueRow): number {
+  return Number(isBlocked(row) || row.delayedMost > DELAYED_MAX / 2);
+}

@@ -1,0 +1,46 @@
+import assert from "node:assert/strict";
+import fc from "fast-check";
+import { crc32cByTables as crc32c, RecordBatchBuilder } from "../../../storage/mod.ts";
+import { BatchWriter, messagesOf, type StoredRecords } from "../../records/mod.ts";
+import { messagesWith } from "./queue_reads.ts";
+import type { Span } from "./queue_types.ts";
+
+const FIRST_OFFSET = 1000;
+const BATCH_MESSAGES = 100;
+
+/** Three long batches. */
+function longBatches(): StoredRecords {
+  const builder = new RecordBatchBuilder();
+  for (let batch = 0; batch < 3; batch++) {
+    const writer = new BatchWriter();
+    for (let offset = 0; offset < BATCH_MESSAGES; offset++) {
+      const value = new Uint8Array(500).fill(offset), key = Uint8Array.of(batch);
+      const headers = [{ name: "n", value: key }];
+      writer.add({ offset, timestampMs: 5000 - offset, key, value, headers });
+    }
+    const place = { messages: BATCH_MESSAGES, timestampMs: 5000 };
+    builder.addBatch(writer.finish({ crc32c, leaderEpoch: 0 }), place);
+  }
+  return { bytes: builder.bytes, firstOffset: FIRST_OFFSET };
+}
+
+function messagesIn(records: StoredRecords, { end, first }: Span) {
+  return [...messagesOf(records)].filter(({ offset }) => offset >= first && offset < end);
+}
+
+Deno.test("messagesWith() has the messages of the span, as they are stored", () => {
+  const stored = longBatches();
+  const starts = fc.integer({ min: FIRST_OFFSET, max: FIRST_OFFSET + 3 * BATCH_MESSAGES - 1 });
+  fc.assert(fc.property(starts, fc.integer({ min: 1, max: 120 }), (first, count) => {
+    const span = { first, end: Math.min(first + count, FIRST_OFFSET + 3 * BATCH_MESSAGES) };
+    assert.deepEqual(
+      messagesIn(messagesWith(stored, span, crc32c), span),
+      messagesIn(stored, span),
+    );
+  }));
+});
+
+Deno.test("messagesWith() copies one message of a long batch, and not the batch", () => {
+  const { bytes } = messagesWith(longBatches(), { first: 1150, end: 1151 }, crc32c);
+  assert.ok(bytes.length < 600, `${bytes.length} bytes`);
+});

@@ -1,0 +1,81 @@
+/**
+ * Sums up what the partitions say about a queue. Pure.
+ *
+ * @module
+ */
+
+import type { QueueInfo } from "../../metadata/mod.ts";
+import type { PartitionQueueReport, QueueNumbers } from "./queue_messages.ts";
+
+/** Workers in a report: those that have the most. */
+const WORKERS_MAX = 100;
+
+/** A queue in all partitions of its topic. */
+export interface QueueReport extends QueueNumbers {
+  readonly queue: string;
+  readonly topic: string;
+  readonly isShareGroup: boolean;
+  /** Those that have answered, by their index. */
+  readonly partitions: readonly PartitionQueueReport[];
+  /** Number of the others. The sums lack them. */
+  readonly unavailable: number;
+}
+
+/** @param found `count`: how many partitions should have answered. */
+export function queueReport(
+  { isShareGroup, name, topic }: QueueInfo,
+  { count, reports }: { reports: readonly PartitionQueueReport[]; count: number },
+): QueueReport {
+  // While a partition changes its leader, both may answer.
+  const partitions = [...new Map(reports.map((each) => [each.partition, each])).values()]
+    .sort((a, b) => a.partition - b.partition);
+  const sum = (of: (report: PartitionQueueReport) => number) =>
+    partitions.reduce((total, report) => total + of(report), 0);
+  const workers = new Map<string, number>();
+  for (const { taken, worker } of partitions.flatMap((report) => report.workers)) {
+    workers.set(worker, (workers.get(worker) ?? 0) + taken);
+  }
+  const oldestMs = partitions.reduce((ms, each) => Math.min(ms, each.oldestMs ?? ms), Infinity);
+  return {
+    ...{ queue: name, topic, isShareGroup, partitions },
+    unavailable: Math.max(0, count - partitions.length),
+    waiting: sum(({ waiting }) => waiting),
+    taken: sum(({ taken }) => taken),
+    delayed: sum(({ delayed }) => delayed),
+    dying: sum(({ dying }) => dying),
+    deadLetters: sum(({ deadLetters }) => deadLetters),
+    retried: sum(({ retried }) => retried),
+    dead: sum(({ dead }) => dead),
+    lost: sum(({ lost }) => lost),
+    oldestMs: oldestMs === Infinity ? null : oldestMs,
+    isFull: partitions.some(({ isFull }) => isFull),
+    problem: partitions.find(({ problem }) => problem !== null)?.problem ?? null,
+    workers: [...workers].sort((a, b) => b[1] - a[1]).slice(0, WORKERS_MAX)
+      .map(([worker, taken]) => ({ worker, taken })),
+  };
+}
+
+/** The report of a queue in a partition that has never had a message. */
+export function emptyReport(id: number, partition: number): PartitionQueueReport {
+  return {
+    id,
+    partition,
+    start: 0,
+    end: 0,
+    waiting: 0,
+    taken: 0,
+    delayed: 0,
+    dying: 0,
+    deadLetters: 0,
+    retried: 0,
+    dead: 0,
+    lost: 0,
+    oldestMs: null,
+    isFull: false,
+    problem: null,
+    workers: NONE,
+    letters: NONE,
+  };
+}
+
+const NONE: readonly never[] = [];

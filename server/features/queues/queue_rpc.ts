@@ -1,0 +1,69 @@
+/**
+ * RPCs to the leaders of partitions about queues. Takes have their own service, in `forwarded_takes.ts`.
+ *
+ * @module
+ */
+
+import type { Clock } from "../../../world/mod.ts";
+import { withLimit } from "../../common/mod.ts";
+import { defineService, type LocalEndpoint, type LocalEndpoints, rpc, serve } from "../../rpc/mod.ts";
+import type { LeaderQueue } from "./leader_queue.ts";
+import type { LeaderQueues } from "./leader_queues.ts";
+import type { PartitionQueueReport, QueueTarget } from "./queue_messages.ts";
+
+type ChangeRequest<Args> = QueueTarget & { readonly args: Args };
+/** It is sent when the change is committed. `null`: the node doesn't lead the partition, and has done nothing. */
+type ChangeResponse<Result> = { result: Result } | null;
+
+/** The endpoint of a method that changes a queue in one partition. */
+export type ChangeEndpoint<Args, Result> = LocalEndpoint<
+  ChangeRequest<Args>,
+  ChangeResponse<Result>
+>;
+
+/** Declares the method of this name of a {@link LeaderQueue}. */
+function changeRpc<Name extends keyof LeaderQueue>() {
+  type Parts = LeaderQueue[Name] extends (...args: infer Args) => infer Result
+    ? [Args, Awaited<Result>]
+    : never;
+  return rpc<ChangeRequest<Parts[0]>, ChangeResponse<Parts[1]>>();
+}
+
+/** Its callers are in `queues.ts`. */
+export const QUEUE_RPC = defineService("queues", {
+  /** Responds when the queue has another version there, or after `waitMs`. */
+  awaitWork: rpc<{ id: number; version: number; waitMs: number }, void>(),
+  /** Reports the queues with these ids. Partitions that can't tell now are missing. */
+  report: rpc<readonly number[], readonly PartitionQueueReport[]>(),
+  acknowledge: changeRpc<"acknowledge">(),
+  decide: changeRpc<"decide">(),
+  purge: changeRpc<"purge">(),
+  releaseAll: changeRpc<"releaseAll">(),
+  reset: changeRpc<"reset">(),
+  redriveMessages: changeRpc<"redriveMessages">(),
+  redriveSingle: changeRpc<"redriveSingle">(),
+  unfinished: changeRpc<"unfinished">(),
+});
+
+/** Serves {@link QUEUE_RPC} for the partitions that this node leads. */
+export function serveQueues(
+  { clock, led }: { clock: Clock; led: LeaderQueues },
+): LocalEndpoints<typeof QUEUE_RPC> {
+  return serve(QUEUE_RPC, {
+    awaitWork: async ({ id, version, waitMs }) => {
+      const { promise, resolve } = Promise.withResolvers<void>();
+      const cancel = led.onWork({ id, version }, resolve);
+      await withLimit(clock, waitMs, promise);
+      cancel();
+    },
+    report: (ids) => led.report(ids),
+    acknowledge: (change) => led.change(change, (queue) => queue.acknowledge(...change.args)),
+    decide: (change) => led.change(change, (queue) => queue.decide(...change.args)),
+    purge: (change) => led.change(change, (queue) => queue.purge()),
+    releaseAll: (change) => led.change(change, (queue) => queue.releaseAll(...change.args)),
+    reset: (change) => led.change(change, (queue) => queue.reset(...change.args)),
+    redriveMessages: (change) => led.change(change, (queue) => queue.redriveMessages(...change.args)),
+    redriveSingle: (change) => led.change(change, (queue) => queue.redriveSingle(...change.args)),
+    unfinished: (change) => led.change(change, (queue) => queue.unfinished()),
+  });
+}

@@ -1,0 +1,207 @@
+/**
+ * The settings of groups: those of queues, which are Kafka's share groups, and two of consumer groups. They belong to the
+ * group's name. The defaults are Kafka's, but a queue that was created over HTTP has four of its own.
+ *
+ * @module
+ */
+
+import { Backoff, type Random } from "../../../world/mod.ts";
+import {
+  BOOLEAN,
+  choice,
+  defineSettings,
+  type DescribedSetting,
+  describeSettings,
+  integer,
+  milliseconds,
+  type Setting,
+  type SettingValues,
+  stringType,
+  valueOf,
+} from "../../common/mod.ts";
+import {
+  DEAD_LETTER_PREFIX,
+  defaultDeadLetterTopicOf,
+  DEAD_LETTER_COPY_SETTING,
+  DEAD_LETTER_TOPIC_SETTING,
+  type QueueInfo,
+} from "../../metadata/mod.ts";
+import type { QueuePolicy } from "./queue_types.ts";
+
+/** The longest lease, milliseconds. It can be extended again and again. */
+export const LEASE_MS_MAX: number = 12 * 3_600_000;
+/** The longest delay, milliseconds. */
+export const DELAY_MS_MAX: number = 366 * 86_400_000;
+
+/** Delays differ by this part, so that what has failed together doesn't come back together. */
+const JITTER = 0.2;
+const DURATION =
+  /^by_duration:P(?:(\d{1,5})D)?(?:T(?:(\d{1,7})H)?(?:(\d{1,9})M)?(?:(\d{1,10}(?:\.\d{1,9})?)S)?)?$/i;
+
+/** All settings of groups. */
+export const GROUP_SETTINGS = defineSettings("group", {
+  start: {
+    name: "share.auto.offset.reset",
+    type: stringType(
+      "earliest, latest, or a time ago such as by_duration:PT1H",
+      (text) => /^(earliest|latest)$/.test(text) || (DURATION.test(text) && /\d/.test(text)),
+    ),
+    default: "latest",
+    description: "Where a new queue starts. Default over HTTP: earliest.",
+  },
+  leaseMs: {
+    name: "share.record.lock.duration.ms",
+    type: milliseconds(100, LEASE_MS_MAX),
+    default: 30_000,
+    description: "Duration of a worker's lease on a message, unless the worker asks for another.",
+  },
+  attempts: {
+    name: "share.delivery.count.limit",
+    type: integer(1, 1000),
+    default: 5,
+    description: "Maximum number of delivery attempts before a message is dead-lettered.",
+  },
+  acquiredMax: {
+    name: "share.partition.max.record.locks",
+    type: integer(1, 4000),
+    default: 2000,
+    description: "Maximum number of leased messages in each partition.",
+  },
+  backoff: {
+    name: "share.release.backoff.mode",
+    type: choice("off", "fixed", "exponential"),
+    default: "off",
+    description: "Backoff before a message is delivered again. Default over HTTP: exponential.",
+  },
+  backoffMs: {
+    name: "share.release.backoff.ms",
+    type: milliseconds(0, DELAY_MS_MAX),
+    default: 2000,
+    description: "Backoff after the first failed attempt.",
+  },
+  backoffMsMax: {
+    name: "share.release.backoff.max.ms",
+    type: milliseconds(0, DELAY_MS_MAX),
+    default: 60_000,
+    description: "Upper bound of the exponential backoff.",
+  },
+  deadLetterTopic: {
+    name: DEAD_LETTER_TOPIC_SETTING,
+    type: stringType(
+      `an empty string, or a topic name that begins with ${DEAD_LETTER_PREFIX}`,
+      (text) => /^(dlq\.[\w.-]{1,245})?$/.test(text),
+    ),
+    default: "",
+    description: "The dead-letter topic; empty: none. Default over HTTP: dlq.<topic>.<queue>.",
+  },
+  copiesMessage: {
+    name: DEAD_LETTER_COPY_SETTING,
+    type: BOOLEAN,
+    default: false,
+    description: "Whether a dead letter has its message's content. Default over HTTP: true.",
+  },
+  sessionMs: {
+    name: "share.session.timeout.ms",
+    type: milliseconds(1000, 300_000),
+    default: 45_000,
+    description: "Time without a heartbeat after which a share group removes a member.",
+  },
+  heartbeatMs: {
+    name: "share.heartbeat.interval.ms",
+    type: milliseconds(100, 60_000),
+    default: 5000,
+    description: "Heartbeat interval of a share group's members.",
+  },
+  mayRenew: {
+    name: "share.renew.acknowledge.enable",
+    type: BOOLEAN,
+    default: true,
+    description: "Whether a share group's members may renew their leases.",
+  },
+  isolation: {
+    name: "share.isolation.level",
+    type: choice("read_committed", "read_uncommitted"),
+    default: "read_committed",
+    description: "Whether messages of open and aborted transactions are delivered.",
+  },
+  assignmentMs: {
+    name: "share.assignment.interval.ms",
+    type: milliseconds(0, 60_000),
+    default: 1000,
+    description: "Accepted for compatibility with Kafka. Partitions are assigned at once.",
+    isIgnored: true,
+  },
+  consumerSessionMs: {
+    name: "consumer.session.timeout.ms",
+    type: milliseconds(1000, 1_800_000),
+    default: 45_000,
+    description: "Session timeout of members with group.protocol=consumer.",
+  },
+  consumerHeartbeatMs: {
+    name: "consumer.heartbeat.interval.ms",
+    type: milliseconds(100, 60_000),
+    default: 5000,
+    description: "Heartbeat interval of members with group.protocol=consumer.",
+  },
+});
+
+/** The values of one queue's settings. */
+export class QueueSettings implements QueuePolicy {
+  readonly given: SettingValues;
+  readonly attemptsMax: number;
+  readonly acquiredMax: number;
+  readonly leaseMs: number;
+  readonly hasDeadLetters: boolean;
+  /** Messages of open and aborted transactions are given out, too. */
+  readonly isUncommitted: boolean;
+  /** The defaults that differ from the table's. */
+  readonly #defaults: SettingValues;
+  readonly #random: Pick<Random, "nextU32">;
+
+  constructor(
+    queue: Pick<QueueInfo, "isShareGroup" | "name" | "topic">,
+    { given, random }: { given: SettingValues; random: Pick<Random, "nextU32"> },
+  ) {
+    this.given = given;
+    this.#defaults = queue.isShareGroup ? {} : {
+      [GROUP_SETTINGS.start.name]: "earliest",
+      [GROUP_SETTINGS.backoff.name]: "exponential",
+      [DEAD_LETTER_TOPIC_SETTING]: defaultDeadLetterTopicOf(queue),
+      [DEAD_LETTER_COPY_SETTING]: "true",
+    };
+    this.#random = random;
+    this.attemptsMax = this.valueOf(GROUP_SETTINGS.attempts);
+    this.acquiredMax = this.valueOf(GROUP_SETTINGS.acquiredMax);
+    this.leaseMs = this.valueOf(GROUP_SETTINGS.leaseMs);
+    this.hasDeadLetters = this.valueOf(GROUP_SETTINGS.deadLetterTopic) !== "";
+    this.isUncommitted = this.valueOf(GROUP_SETTINGS.isolation) === "read_uncommitted";
+  }
+
+  valueOf<Value>(setting: Setting<Value> & { readonly default: Value }): Value {
+    return valueOf(setting, setting.name in this.given ? this.given : this.#defaults);
+  }
+
+  describe(): DescribedSetting[] {
+    return describeSettings(GROUP_SETTINGS, { group: this.given, default: this.#defaults });
+  }
+
+  delayMs(attempts: number): number {
+    const mode = this.valueOf(GROUP_SETTINGS.backoff);
+    if (mode === "off") return 0;
+    const minMs = this.valueOf(GROUP_SETTINGS.backoffMs);
+    const maxMs = Math.max(minMs, this.valueOf(GROUP_SETTINGS.backoffMsMax));
+    const ms = new Backoff({ minMs, maxMs }).ceilingMs(mode === "fixed" ? 1 : attempts);
+    return ms * (1 + JITTER * (this.#random.nextU32() / 2 ** 31 - 1));
+  }
+
+  /** Where a queue begins that is created at this date: see `createQueue` in metadata. */
+  fromMs(dateMs: number): number | null {
+    const start = this.valueOf(GROUP_SETTINGS.start);
+    if (start === "earliest" || start === "latest") return start === "earliest" ? 0 : null;
+    const [days, hours, minutes, seconds] = DURATION.exec(start)!.slice(1).map((n) =>
+      Number(n ?? 0)
+    );
+    const agoMs = 1000 * (seconds! + 60 * (minutes! + 60 * (hours! + 24 * days!)));
+    return Math.max(0, Math.round(dateMs - agoMs));
+  }
+}

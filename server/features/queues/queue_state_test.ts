@@ -1,0 +1,230 @@
+import assert from "node:assert/strict";
+import fc from "fast-check";
+import { decodeQueues, encodeQueues } from "./queue_record.ts";
+import { type Acknowledgement, QueueState, WAITING_MAX } from "./queue_state.ts";
+import type { Lease, CurrentTime, QueuePolicy } from "./queue_types.ts";
+
+const POLICY: QueuePolicy = {
+  ...{ attemptsMax: 3, acquiredMax: 12, hasDeadLetters: true },
+  delayMs: (attempts) => 10 * (attempts - 1),
+};
+const END = 40;
+const DATE_MS = 1_800_000_000_000;
+
+const momentAt = (nowMs: number): CurrentTime => ({ nowMs, dateMs: DATE_MS + nowMs });
+const leaseOf = (holder: string, untilMs: number): Lease => (
+  { holder, worker: "", untilMs, isPortable: true, isKept: false }
+);
+const offsetsIn = ({ end, first }: { first: number; end: number }) =>
+  Array.from({ length: end - first }, (_, at) => first + at);
+
+/** What the naive queue knows of one message. */
+interface Naive {
+  state: "waiting" | "taken" | "dying" | "finished";
+  attempts: number;
+  dueMs: number;
+  holder: string;
+  untilMs: number;
+  isKept: boolean;
+  /** How each holder's last lease has ended, as far as this leader knows. */
+  endings: Map<string, string>;
+  /** The holder whose lease ended without an acknowledgement, if that was the last attempt that counted. */
+  lapsed: string | null;
+}
+
+/** Does everything to a queue and to a list of all messages, and compares them. */
+class Both {
+  state = QueueState.at(0);
+  nowMs = 0;
+  /** The last leader had dead jobs, and had looked at the offsets before this. */
+  doubtBefore = 0;
+  /** Each seventh offset has no message, and each fifth is for later. */
+  readonly all: Naive[] = Array.from({ length: END }, (_, offset) => ({
+    state: offset % 7 === 3 ? "finished" : "waiting",
+    ...{ attempts: 0, dueMs: offset % 5 === 1 ? 30 : 0, holder: "", untilMs: 0, isKept: false },
+    endings: new Map(),
+    lapsed: null,
+  }));
+
+  take(holder: string, count: number): number {
+    const at = momentAt(this.nowMs);
+    const next = this.state.nextToRead(END, at, POLICY);
+    if (next === null) return -1;
+    const read = { first: next.first, end: Math.min(next.end, next.first + 9) };
+    const messages = offsetsIn(read).filter((offset) => offset % 7 !== 3).map((first) => (
+      { first, end: first + 1, dateMs: first % 5 === 1 ? DATE_MS + 30 : 0 }
+    ));
+    const lease = leaseOf(holder, this.nowMs + 20);
+    const spans = this.state.take({ ...read, messages }, { count, lease }, { at, policy: POLICY });
+    const size = spans.flatMap(offsetsIn).length;
+    for (const span of spans) {
+      assert.ok(size <= [Infinity, 8, 1][span.attempt - 1]!, `attempt ${span.attempt} of ${size}`);
+      for (const message of offsetsIn(span).map((offset) => this.all[offset]!)) {
+        assert.ok(message.state === "waiting" && message.dueMs <= this.nowMs && count-- > 0);
+        assert.equal(span.attempt, message.attempts + 1);
+        Object.assign(message, { state: "taken", holder, untilMs: lease.untilMs, isKept: false });
+      }
+    }
+    assert.ok(this.all.filter(({ state }) => state === "taken").length <= POLICY.acquiredMax);
+    return spans.length;
+  }
+
+  acknowledge(said: Acknowledgement): void {
+    const { action, holder } = said;
+    const standings = offsetsIn(said).map((offset) => this.#standingOf(offset, said));
+    const taken = this.all.filter(({ state }) => state === "taken").length +
+      standings.filter((standing) => standing === "late").length;
+    const isValid = !standings.includes("lost") &&
+      (action !== "extend" || taken <= POLICY.acquiredMax);
+    const ms = action === "extend" ? 50 : undefined;
+    assert.equal(this.state.acknowledge({ ...said, ms }, momentAt(this.nowMs), POLICY), isValid);
+    for (const [index, standing] of isValid ? standings.entries() : []) {
+      if (standing === "repeated") continue;
+      const message = this.all[said.first + index]!, isLate = standing === "late";
+      if (action !== "extend") message.endings.set(holder, action);
+      if (isLate) message.lapsed = null;
+      if (isLate && action === "release") continue;
+      if (isLate) message.attempts--;
+      if (action === "accept") message.state = "finished";
+      else if (action === "return") Object.assign(message, { state: "waiting", dueMs: 0 });
+      else if (action !== "extend") this.#fail(message, action === "reject");
+      else {
+        const untilMs = this.nowMs + 50;
+        Object.assign(message, { state: "taken", holder, untilMs, isKept: true, dueMs: 0 });
+      }
+    }
+  }
+
+  #standingOf(offset: number, { action, holder }: Acknowledgement) {
+    const message = this.all[offset]!, ending = message.endings.get(holder);
+    if (message.state === "taken" && message.holder === holder) return "held";
+    const isLapsed = message.lapsed === holder || (action === "accept" && ending === "lapse");
+    if (message.state === "waiting" && isLapsed) return "late";
+    const isFinished = message.state === "finished" && offset < this.state.stored.next;
+    const isInDoubt = offset < this.doubtBefore;
+    const first = ending ?? (isFinished && !isInDoubt ? "accept" : "none");
+    return first === action ? "repeated" : "lost";
+  }
+
+  #fail(message: Naive, isLast: boolean): void {
+    message.state = ++message.attempts >= POLICY.attemptsMax || isLast ? "dying" : "waiting";
+    message.lapsed = null;
+    message.dueMs = this.nowMs + POLICY.delayMs(message.attempts);
+  }
+
+  wait(ms: number): void {
+    this.state.expire(momentAt(this.nowMs += ms), POLICY);
+    for (const message of this.all) {
+      if (message.state !== "taken" || message.untilMs > this.nowMs) continue;
+      this.#fail(message, false);
+      message.endings.set(message.lapsed = message.holder, "lapse");
+    }
+  }
+
+  changeLeader(): void {
+    const at = momentAt(this.nowMs);
+    const record = encodeQueues([[7, this.state.stored]], at);
+    this.state = new QueueState(decodeQueues(record, at).get(7)!);
+    const hasDead = this.all.some(({ state }) => state === "dying");
+    this.doubtBefore = hasDead ? this.state.stored.next : 0;
+    for (const message of this.all) {
+      if (message.state === "taken" && !message.isKept) message.state = "waiting";
+      message.endings.clear();
+      message.lapsed = null;
+    }
+  }
+
+  compare(): void {
+    const { next } = this.state.stored;
+    for (const [offset, { state }] of this.all.slice(0, next).entries()) {
+      const run = this.state.runAt(offset);
+      const found = !run ? "finished" : run.lease ? "taken" : run.cause ? "dying" : "waiting";
+      assert.equal(found, state, `offset ${offset}`);
+    }
+  }
+}
+
+const HOLDER = fc.constantFrom("a", "b");
+const STEP = fc.oneof(
+  fc.tuple(HOLDER, fc.integer({ min: 1, max: 8 }))
+    .map(([holder, count]) => (both: Both) => void both.take(holder, count)),
+  fc.record({
+    ...{ holder: HOLDER, first: fc.nat(20), length: fc.integer({ min: 1, max: 2 }) },
+    action: fc.constantFrom("accept", "release", "return", "reject", "extend"),
+  }).map((said) => (both: Both) => both.acknowledge({ ...said, end: said.first + said.length })),
+  fc.nat(12).map((ms) => (both: Both) => both.wait(ms)),
+  fc.constant((both: Both) => both.changeLeader()),
+);
+
+Deno.test("QueueState does what a list of all messages does, also across records", () => {
+  fc.assert(fc.property(fc.array(STEP, { minLength: 40, maxLength: 120 }), (steps) => {
+    const both = new Both();
+    for (const step of steps) {
+      step(both);
+      both.compare();
+    }
+    // Workers that never answer end all of them.
+    for (let round = 0; round < 30; round++, both.wait(100)) while (both.take("c", 5) >= 0);
+    assert.deepEqual(both.all.filter(({ state }) => state === "waiting" || state === "taken"), []);
+  }));
+});
+
+function takeFrom(state: QueueState, end: number, { dateMs = 0 } = {}) {
+  const read = { first: state.stored.next, end };
+  const wanted = { count: 10, lease: leaseOf("a", Infinity) };
+  const at = momentAt(0);
+  return state.take({ ...read, messages: [{ ...read, dateMs }] }, wanted, { at, policy: POLICY });
+}
+
+Deno.test("QueueState goes on while one job is held, and its record stays short", () => {
+  const state = QueueState.at(0);
+  takeFrom(state, 1);
+  while (state.stored.next <= 100_000) {
+    const [span] = takeFrom(state, 100_001);
+    assert.ok(state.acknowledge({ ...span!, holder: "a", action: "accept" }, momentAt(0), POLICY));
+  }
+  assert.equal(state.start, 0);
+  assert.ok(encodeQueues([[1, state.stored]], momentAt(0)).length < 20);
+  assert.ok(state.holds({ first: 0, end: 1, holder: "a", action: "accept" }));
+});
+
+Deno.test("QueueState passes no message when too many are delayed", () => {
+  const state = QueueState.at(0);
+  assert.deepEqual(takeFrom(state, 2 * WAITING_MAX, { dateMs: DATE_MS + 5 }), []);
+  assert.equal(state.stored.next, WAITING_MAX);
+  assert.equal(state.nextToRead(2 * WAITING_MAX, momentAt(4), POLICY), null);
+  assert.equal(state.msUntilChange(momentAt(4)), 1);
+  assert.deepEqual(state.nextToRead(2 * WAITING_MAX, momentAt(5), POLICY), { first: 0, end: 4000 });
+});
+
+Deno.test("QueueState counts what is deleted unfinished, but not what a worker has", () => {
+  const state = QueueState.at(0);
+  takeFrom(state, 2);
+  takeFrom(state, 5, { dateMs: DATE_MS + 5 });
+  assert.equal(state.skipTo(9), 7);
+  assert.deepEqual([state.stored.lost, state.stored.next, state.start], [7, 9, 0]);
+  assert.equal(state.skipTo(9), 0);
+});
+
+Deno.test("QueueState.revive() waits until a dying message is finished", () => {
+  const state = QueueState.at(0);
+  takeFrom(state, 1);
+  state.acknowledge({ first: 0, end: 1, holder: "a", action: "reject" }, momentAt(0), POLICY);
+  assert.equal(state.revive(0), "later");
+  state.bury(0, state.runAt(0)!, { topic: "dlq.t", offset: 4 });
+  assert.deepEqual(state.stored.letters, [{ topic: "dlq.t", from: 4, count: 1, redriven: [] }]);
+  assert.deepEqual([state.revive(0), state.revive(0), state.revive(1)], [
+    "done",
+    "needless",
+    "needless",
+  ]);
+  assert.equal(state.runAt(0)!.attempts, 0);
+});
+
+Deno.test("QueueState counts a delay from the latest that the date may be", () => {
+  const state = QueueState.at(0);
+  takeFrom(state, 1);
+  const said = { first: 0, end: 1, holder: "a", action: "release", ms: 3000 } as const;
+  state.acknowledge(said, { ...momentAt(0), clockUncertaintyMs: () => 220 }, POLICY);
+  assert.equal(state.runAt(0)!.dateMs, DATE_MS + 3220);
+});

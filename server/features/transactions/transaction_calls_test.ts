@@ -1,0 +1,66 @@
+import assert from "node:assert/strict";
+import { fake } from "../../../tests/helpers/fake.ts";
+import { loopbackPeers } from "../../../tests/helpers/rpc/mod.ts";
+import {
+  InvalidTransactionStateError,
+  ProducerFencedError,
+  type TransactionEnd,
+} from "../../common/mod.ts";
+import type { SegmentInfo } from "../../metadata/mod.ts";
+import type { Attempt } from "../../partitions/mod.ts";
+import {
+  serveTransactions,
+  TransactionCalls,
+  type TransactionCallsParts,
+} from "./transaction_calls.ts";
+
+/** Too large for a number. */
+const TRANSACTION = 2n ** 60n + 1n;
+const PRODUCER = { producerId: 7n, epoch: 3 };
+
+/** Node 1, whose partition has an open transaction. Node 2 coordinates, and knows these transactions. */
+function callsWith(known: readonly bigint[]): { calls: TransactionCalls; ends: TransactionEnd[] } {
+  const ends: TransactionEnd[] = [];
+  const idOf = (transaction: bigint) => Promise.resolve(known.includes(transaction) ? "id" : null);
+  const coordinator = { idOf } as TransactionCallsParts["coordinator"];
+  const parts = {
+    coordinator,
+    partitions: {
+      producers: () =>
+        Promise.resolve([{
+          producerId: 7n,
+          producerEpoch: 3,
+          transaction: TRANSACTION,
+          openFrom: 0,
+        }]),
+      end: (end: TransactionEnd) => Promise.resolve(void ends.push(end)),
+    },
+    routes: {
+      nodeId: 1,
+      mustFindPartition: () => Promise.resolve({ topicEpoch: 1 }),
+      callLeader: (_: string, attempt: Attempt<unknown>) =>
+        attempt({ number: 1, leader: 2 } as SegmentInfo, 1000),
+      peers: loopbackPeers(() => serveTransactions(coordinator)),
+    },
+  };
+  const calls: TransactionCalls = new TransactionCalls(fake<TransactionCallsParts>(parts));
+  return { calls, ends };
+}
+
+Deno.test("TransactionCalls.abortHanging() aborts a transaction that the coordinator doesn't know", async () => {
+  const { calls, ends } = callsWith([TRANSACTION - 1n]);
+  await assert.rejects(calls.abortHanging("t", { ...PRODUCER, epoch: 2 }), ProducerFencedError);
+  const other = { ...PRODUCER, producerId: 8n };
+  await assert.rejects(calls.abortHanging("t", other), InvalidTransactionStateError);
+  await calls.abortHanging("t", PRODUCER);
+  assert.deepEqual(ends.map(({ isCommit, transaction }) => [transaction, isCommit]), [[
+    TRANSACTION,
+    false,
+  ]]);
+});
+
+Deno.test("TransactionCalls.abortHanging() leaves one alone that may be committed elsewhere", async () => {
+  const { calls, ends } = callsWith([TRANSACTION]);
+  await assert.rejects(calls.abortHanging("t", PRODUCER), /doesn't hang/);
+  assert.deepEqual(ends, []);
+});

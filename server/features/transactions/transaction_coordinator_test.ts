@@ -1,0 +1,568 @@
+import assert from "node:assert/strict";
+import { fake } from "../../../tests/helpers/fake.ts";
+import { DiskFullError } from "../../../storage/mod.ts";
+import { silentJobs } from "../../../tests/helpers/silent_jobs.ts";
+import { type KeyedMessage, keyedMessagesOf } from "../../../tests/helpers/keyed_messages.ts";
+import { noStorageQuotas } from "../../../tests/helpers/no_storage_quotas.ts";
+import { SeededRandom, SimClock } from "../../../tests/sim/world/mod.ts";
+import { silentLogger, sleep } from "../../../world/mod.ts";
+import {
+  InvalidTimeoutError,
+  NotLeaderError,
+  OffsetPendingError,
+  OutcomeUnknownError,
+  PositionMovedError,
+  ProducerFencedError,
+  ShareFullError,
+  type TransactionEnd,
+  TransactionEndingError,
+  UnavailableError,
+} from "../../common/mod.ts";
+import type { KeyedMessages } from "../../records/mod.ts";
+import { type Cursors, OffsetTable, decodeEntry } from "../groups/offsets/mod.ts";
+import { GroupCoordinator, NOBODY } from "../groups/mod.ts";
+import { MetadataState } from "../../metadata/mod.ts";
+import type { Routes } from "../../partitions/mod.ts";
+import { type Producer, TransactionCoordinator } from "./transaction_coordinator.ts";
+
+const TIMEOUT_MS = 60_000;
+const DAY_MS = 24 * 3600 * 1000;
+/** Open transactions of a partition. */
+const OPEN_MAX = 30;
+const PARTITION = { name: "t", topicEpoch: 1 };
+
+/** The log of one node, which can be restarted, and partitions that note what they are told. */
+class World {
+  readonly clock = new SimClock();
+  /** The appends that are committed. */
+  readonly appends: KeyedMessage[][] = [];
+  readonly ends: TransactionEnd[] = [];
+  /** An append is committed when this resolves. */
+  committing: Promise<void> = Promise.resolve();
+  /** What appends are told at once. After an unknown outcome they are committed all the same. */
+  failure: Error | null = null;
+  arePartitionsAway = false;
+  /** Whether another node has taken over, and this one doesn't know. */
+  isReplaced = false;
+  groups!: GroupCoordinator;
+  coordinator!: TransactionCoordinator;
+  readonly #memoryBytesMax: number;
+  readonly #log = { endOffset: 0 };
+  #lastAppend: Promise<unknown> = Promise.resolve();
+  #producers = 0n;
+
+  constructor({ memoryBytesMax = 1_000_000 } = {}) {
+    this.#memoryBytesMax = memoryBytesMax;
+    this.restart();
+  }
+
+  /** Another coordinator goes on with the same log. */
+  restart(): void {
+    this.coordinator?.stop();
+    this.groups?.stop();
+    const { clock } = this;
+    const writer = {
+      log: this.#log,
+      hasLease: true,
+      mustWait: () => null,
+      allCommitted: async () => void await this.#lastAppend,
+      confirmHighWatermark: () => Promise.resolve(!this.isReplaced),
+    };
+    const appendKeyedMessages = (batch: KeyedMessages) => this.#append(batch);
+    const partitionNow = (name: string) => (
+      { ...PARTITION, name, index: 0, topic: {}, segments: [{ number: 1, leader: 1, count: null }] }
+    );
+    const routes = fake<Routes>({
+      nodeId: 1,
+      partitionNow,
+      mustFindPartition: (name: string) => Promise.resolve(partitionNow(name)),
+      topicIds: { of: () => "" },
+      segments: { led: () => ({ number: 1, baseOffset: 0, writer, appendKeyedMessages }) },
+    });
+    const table = new OffsetTable();
+    const cursors = fake<Cursors>({
+      table,
+      refresh: () => Promise.resolve(void this.#readInto(table)),
+      positionsOf: (group: string) => {
+        const place = this.#readInto(table).placeOf(PARTITION, group);
+        return Promise.resolve(new Map(place === undefined ? [] : [["t", place]]));
+      },
+    });
+    const parts = {
+      clock,
+      cursors,
+      routes,
+      logger: silentLogger,
+      storageQuotas: noStorageQuotas(clock),
+    };
+    const state = new MetadataState();
+    this.groups = new GroupCoordinator({
+      ...parts,
+      random: new SeededRandom("1"),
+      initialDelayMs: () => 0,
+      isLive: () => true,
+      assumedCoordinator: () => null,
+      register: () => Promise.resolve(),
+      passOn: () => Promise.resolve(),
+      metadata: { state, topicsVersion: 1 },
+    });
+    const end = (end: TransactionEnd) => {
+      if (this.arePartitionsAway) return Promise.reject(new UnavailableError("no leader"));
+      return Promise.resolve(void this.ends.push(end));
+    };
+    this.coordinator = new TransactionCoordinator({
+      jobs: silentJobs(clock),
+      ...parts,
+      groups: this.groups,
+      partitions: { end },
+      producerIds: { newProducerId: () => ++this.#producers, isOwnProducerId: () => true },
+      timeoutMsMax: () => TIMEOUT_MS,
+      memoryBytesMax: this.#memoryBytesMax,
+      openTransactionsMax: OPEN_MAX,
+    });
+    this.coordinator.check();
+  }
+
+  #append(batch: KeyedMessages): Promise<unknown> {
+    if (this.failure instanceof DiskFullError) return Promise.reject(this.failure);
+    const entries = keyedMessagesOf(batch, this.#log.endOffset);
+    this.#log.endOffset += entries.length;
+    this.#lastAppend = Promise.all([this.#lastAppend, this.committing])
+      .then(() => this.appends.push(entries));
+    return this.failure === null ? this.#lastAppend : Promise.reject(this.failure);
+  }
+
+  /** The log ends where it is committed, and takes appends again. */
+  takeBack(): void {
+    this.#log.endOffset = this.appends.flat().length;
+    this.#lastAppend = this.committing = Promise.resolve();
+  }
+
+  #readInto(table: OffsetTable): OffsetTable {
+    for (const entry of this.appends.flat().slice(table.end)) {
+      table.apply(decodeEntry(entry), entry.offset);
+    }
+    return table;
+  }
+
+  /** Appends wait from here on, until what this returns is called. */
+  hold(): () => void {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.committing = promise;
+    return resolve;
+  }
+
+  /** Lets time pass. Returns whether the promise has settled meanwhile. */
+  async pass(ms: number, promise?: Promise<unknown>): Promise<boolean> {
+    let isSettled = false;
+    promise?.catch(() => {}).then(() => isSettled = true);
+    await this.clock.settle(sleep(this.clock, ms), { maxMs: ms + 1 });
+    return isSettled;
+  }
+
+  init(name = "id", owner = "ann"): Promise<Producer> {
+    return this.clock.settle(this.coordinator.init(name, { timeoutMs: TIMEOUT_MS, owner }));
+  }
+
+  join({ epoch: producerEpoch, ...producer }: Producer, partition = "t"): Promise<bigint> {
+    const join = { ...producer, producerEpoch, partition, topicEpoch: 1, mayAdd: true };
+    return this.coordinator.join(join);
+  }
+
+  /** A producer whose open transaction has a partition. */
+  async open(name = "id", owner = "ann"): Promise<Producer> {
+    const producer = await this.init(name, owner);
+    await this.clock.settle(this.join(producer));
+    return producer;
+  }
+
+  addOffset(producer: Producer, offset: number, condition = {}): Promise<unknown> {
+    const offsets = [{ partition: "t", offset, leaderEpoch: -1, metadata: "", ...condition }];
+    return this.coordinator.addOffsets(producer, { groupId: "g", member: null, offsets });
+  }
+
+  /** A commit outside of transactions, with one entry for each of `offsets`. */
+  commit(offsets: number | number[], fields = {}, caller = ""): Promise<unknown> {
+    const all = [offsets].flat().map((offset) => (
+      { partition: "t", offset, leaderEpoch: -1, metadata: "", ...fields }
+    ));
+    return this.groups.commit("g", NOBODY, all, caller);
+  }
+
+  /** Returns whether the commit was appended. */
+  async isWritten(...commit: Parameters<World["commit"]>): Promise<boolean> {
+    const before = this.appends.length;
+    await this.clock.settle(this.commit(...commit));
+    return this.appends.length > before;
+  }
+
+  end(producer: Producer, isCommit = true): Promise<Producer> {
+    return this.clock.settle(this.coordinator.end(producer, { isCommit }));
+  }
+
+  get position(): number | undefined {
+    return this.#readInto(new OffsetTable()).placeOf(PARTITION, "g")?.offset;
+  }
+
+  async stateOf(name = "id"): Promise<string | undefined> {
+    return (await this.clock.settle(this.coordinator.describe(name)))?.state;
+  }
+
+  async names(): Promise<string[]> {
+    const all = await this.clock.settle(this.coordinator.list());
+    return all.map(({ transactionalId }) => transactionalId).sort();
+  }
+}
+
+Deno.test("TransactionCoordinator tells nobody of a decision before it is committed", async () => {
+  const world = new World();
+  const producer = await world.open();
+  const goOn = world.hold();
+  const ended = world.coordinator.end(producer, { isCommit: true });
+  await world.pass(10);
+  const repeated = world.coordinator.end(producer, { isCommit: true });
+  assert.equal(await world.pass(100, Promise.race([ended, repeated])), false);
+  assert.deepEqual([world.ends, await world.stateOf()], [[], "open"]);
+  goOn();
+  assert.deepEqual(await world.clock.settle(repeated), await ended);
+  assert.deepEqual([world.ends.length, await world.stateOf()], [1, "committed"]);
+});
+
+Deno.test("TransactionCoordinator says nothing after an unknown outcome until it knows it", async () => {
+  const world = new World();
+  const producer = await world.open();
+  const goOn = world.hold();
+  world.failure = new OutcomeUnknownError("no majority");
+  await assert.rejects(world.end(producer), OutcomeUnknownError);
+  world.failure = null;
+  const aborted = world.coordinator.end(producer, { isCommit: false });
+  assert.equal(await world.pass(100, aborted), false);
+  goOn();
+  await assert.rejects(world.clock.settle(aborted), /has committed its transaction already/);
+  assert.deepEqual(world.ends.map(({ isCommit }) => isCommit), [true]);
+});
+
+Deno.test("TransactionCoordinator keeps a transaction open whose decision a full disk refuses", async () => {
+  const world = new World();
+  const producer = await world.open();
+  world.failure = new DiskFullError("full");
+  await assert.rejects(world.end(producer), DiskFullError);
+  assert.deepEqual([world.ends, await world.stateOf()], [[], "open"]);
+  world.failure = null;
+  await world.end(producer, false);
+  assert.equal(await world.stateOf(), "aborted");
+});
+
+Deno.test("TransactionCoordinator appends what comes in one turn together", async () => {
+  const world = new World();
+  const producers = [await world.init("a"), await world.init("b")];
+  const joins = producers.flatMap((each) => ["t", "t/1"].map((name) => world.join(each, name)));
+  const [a, alsoA, b] = await world.clock.settle(Promise.all(joins));
+  assert.ok(a === alsoA && a !== b);
+  assert.deepEqual(world.appends.map(({ length }) => length), [1, 1, 2]);
+});
+
+Deno.test("TransactionCoordinator ends what the last one has decided, without being asked", async () => {
+  const world = new World();
+  world.arePartitionsAway = true;
+  const next = await world.end(await world.open());
+  await assert.rejects(world.clock.settle(world.join(next)), TransactionEndingError);
+  world.restart();
+  await world.pass(5000);
+  world.arePartitionsAway = false;
+  await world.pass(5000);
+  assert.deepEqual(world.ends.map(({ isCommit }) => isCommit), [true]);
+  // The log says by now that it has ended.
+  world.restart();
+  await world.pass(5000);
+  assert.equal(world.ends.length, 1);
+});
+
+Deno.test("TransactionCoordinator aborts a transaction after its timeout, and not the next one", async () => {
+  const world = new World();
+  const first = await world.open();
+  await world.pass(TIMEOUT_MS - 1000);
+  const second = await world.end(first);
+  await world.clock.settle(world.join(second));
+  await world.pass(TIMEOUT_MS - 1000);
+  await world.clock.settle(world.join(second, "t/1"));
+  assert.equal(await world.stateOf(), "open");
+  await world.pass(3000);
+  assert.equal(await world.stateOf(), "aborted");
+  await assert.rejects(world.end(second), ProducerFencedError);
+  await assert.rejects(
+    world.coordinator.init("id", { timeoutMs: TIMEOUT_MS + 1 }),
+    InvalidTimeoutError,
+  );
+});
+
+Deno.test("TransactionCoordinator has an offset pending from its append until the decision is committed", async () => {
+  const world = new World();
+  const producer = await world.init();
+  const pending = () => world.clock.settle(world.coordinator.pendingOf("g"));
+  let goOn = world.hold();
+  const added = world.addOffset(producer, 100);
+  await world.pass(10);
+  assert.deepEqual(await pending(), ["t"]);
+  goOn();
+  await world.clock.settle(Promise.all([added, world.join(producer)]));
+  world.arePartitionsAway = true;
+  world.restart();
+  goOn = world.hold();
+  const ended = world.coordinator.end(producer, { isCommit: true });
+  await world.pass(10);
+  assert.deepEqual([await pending(), world.position], [["t"], undefined]);
+  goOn();
+  await world.clock.settle(ended);
+  assert.deepEqual([await pending(), world.position], [[], 100]);
+  assert.equal(world.appends.at(-1)!.length, 2, "the decision and its offset are one append");
+});
+
+Deno.test("TransactionCoordinator lets the offset count that was stored last, and none that is aborted", async () => {
+  const world = new World();
+  const commit = (offset: number) =>
+    world.groups.commit("g", NOBODY, [{ partition: "t", offset, leaderEpoch: -1, metadata: "" }]);
+  const [a, b, c] = [await world.init("a"), await world.init("b"), await world.init("c")];
+  await world.clock.settle(world.addOffset(a, 10));
+  await world.clock.settle(commit(20));
+  await world.clock.settle(world.addOffset(b, 30));
+  await world.clock.settle(world.addOffset(c, 40));
+  await world.end(a);
+  assert.equal(world.position, 20);
+  await world.end(c, false);
+  await world.end(b);
+  assert.equal(world.position, 30);
+});
+
+Deno.test("TransactionCoordinator appends no offset behind one that was stored later", async () => {
+  const commit = (world: World) =>
+    world.groups.commit("g", NOBODY, [{
+      partition: "t",
+      offset: 30,
+      leaderEpoch: -1,
+      metadata: "",
+    }]);
+  const cases: Record<string, (world: World, a: Producer, b: Producer) => Promise<number>> = {
+    "a commit that is still on its way": async (world, a) => {
+      const release = world.hold();
+      const both = [commit(world)] as Promise<unknown>[];
+      await world.clock.runFor(1);
+      both.push(world.coordinator.end(a, { isCommit: true }));
+      await world.clock.runFor(1);
+      release();
+      return await world.clock.settle(Promise.all(both)).then(() => 30);
+    },
+    "a commit that the last coordinator has stored": async (world, a) => {
+      await world.clock.settle(commit(world));
+      world.restart();
+      return await world.end(a).then(() => 30);
+    },
+    "a commit that is refused at once": async (world, a) => {
+      world.failure = new DiskFullError("full");
+      await assert.rejects(world.clock.settle(commit(world)));
+      world.failure = null;
+      return await world.end(a).then(() => 10);
+    },
+    "a commit that the log takes back": async (world, a) => {
+      world.committing = sleep(world.clock, 1).then(() =>
+        Promise.reject(new DiskFullError("full"))
+      );
+      await assert.rejects(world.clock.settle(commit(world)));
+      world.takeBack();
+      return await world.end(a).then(() => 10);
+    },
+    "a later transaction in the same append": async (world, a, b) => {
+      const ends = [b, a].map((each) => world.coordinator.end(each, { isCommit: true }));
+      return await world.clock.settle(Promise.all(ends)).then(() => 20);
+    },
+    "an earlier transaction that ends first, at the last coordinator": async (world, a, b) => {
+      await world.end(a);
+      world.restart();
+      return await world.end(b).then(() => 20);
+    },
+  };
+  for (const [name, play] of Object.entries(cases)) {
+    const world = new World();
+    const [a, b] = [await world.init("a"), await world.init("b")];
+    await world.clock.settle(world.addOffset(a, 10));
+    await world.clock.settle(world.addOffset(b, 20));
+    const expected = await play(world, a, b);
+    assert.equal(world.position, expected, name);
+  }
+});
+
+Deno.test("TransactionCoordinator lets only one transaction move a group from a position", async () => {
+  const world = new World();
+  const [a, b] = [await world.init("a"), await world.init("b")];
+  const both = [a, b].map((each) => world.addOffset(each, 10, { from: null }));
+  const [first, second] = await world.clock.settle(Promise.allSettled(both));
+  assert.equal(first!.status, "fulfilled");
+  assert.ok(second!.status === "rejected" && second!.reason instanceof OffsetPendingError);
+  await world.end(a);
+  await assert.rejects(
+    world.clock.settle(world.addOffset(b, 10, { from: null })),
+    PositionMovedError,
+  );
+  await world.clock.settle(world.addOffset(await world.end(b, false), 20, { from: 10 }));
+});
+
+Deno.test("TransactionCoordinator refuses offsets of a member that the group doesn't have", async () => {
+  const world = new World();
+  const offsets = [{ partition: "t", offset: 1, leaderEpoch: -1, metadata: "" }];
+  const member = { generation: 3, memberId: "gone", instanceId: null };
+  const added = world.coordinator.addOffsets(await world.init(), { groupId: "g", member, offsets });
+  await assert.rejects(world.clock.settle(added), { problem: "illegalGeneration" });
+  assert.equal(await world.stateOf(), "empty");
+});
+
+Deno.test("TransactionCoordinator that was replaced answers nothing from its memory", async () => {
+  const world = new World();
+  const producer = await world.open();
+  const end = () => world.coordinator.end(producer, { isCommit: true, isOldProtocol: true });
+  await world.clock.settle(end());
+  world.isReplaced = true;
+  await assert.rejects(world.clock.settle(end()), NotLeaderError);
+  await assert.rejects(world.end({ ...producer, epoch: 1 }), NotLeaderError);
+  await assert.rejects(world.clock.settle(world.coordinator.pendingOf("g")), NotLeaderError);
+});
+
+Deno.test("TransactionCoordinator forgets an owner's oldest idle ids to have room, and no others", async () => {
+  const world = new World({ memoryBytesMax: 5000 });
+  await world.init("bob's", "bob");
+  await world.init("$ann's key");
+  await world.open("open");
+  for (let i = 0; i < 10; i++) await world.init(`idle${i}`);
+  const kept = ["$ann's key", "bob's", "idle7", "idle8", "idle9", "open"];
+  assert.deepEqual(await world.names(), kept);
+  world.restart();
+  assert.deepEqual(await world.names(), kept);
+  await assert.rejects(async () => {
+    for (let i = 0; i < 10; i++) await world.open(`open${i}`);
+  }, ShareFullError);
+  await world.open("another", "bob");
+});
+
+Deno.test("TransactionCoordinator.expire() forgets ids that were idle for a week", async () => {
+  const world = new World();
+  await world.init("old");
+  await world.pass(2 * DAY_MS);
+  await world.init("new");
+  await world.pass(6 * DAY_MS);
+  await world.clock.settle(world.coordinator.expire());
+  world.restart();
+  assert.deepEqual(await world.names(), ["new"]);
+});
+
+Deno.test("TransactionCoordinator counts a timeout from the transaction's start, also after a failover", async () => {
+  const world = new World();
+  await world.open();
+  await world.pass(TIMEOUT_MS - 10_000);
+  world.restart();
+  await world.pass(8000);
+  assert.equal(await world.stateOf(), "open");
+  await world.pass(4000);
+  assert.equal(await world.stateOf(), "aborted");
+});
+
+Deno.test("TransactionCoordinator takes the earliest possible date for a transaction's age", async () => {
+  const world = new World(), { clock } = world;
+  await world.open();
+  const wallMs = clock.wallMs.bind(clock);
+  Object.assign(clock, { earliestWallMs: wallMs, wallMs: () => wallMs() + DAY_MS });
+  world.restart();
+  await world.pass(TIMEOUT_MS - 2000);
+  assert.equal(await world.stateOf(), "open");
+});
+
+Deno.test("TransactionCoordinator evicts ids that are used once before those in use, and counts them", async () => {
+  for (const transactions of [0, 1]) {
+    const world = new World({ memoryBytesMax: 10_000 });
+    const use = async (name: string, count: number) => {
+      let producer = await world.init(name);
+      for (let i = 0; i < count; i++) {
+        await world.clock.settle(world.join(producer));
+        producer = await world.end(producer);
+      }
+      return producer;
+    };
+    const billing = await use("billing", transactions + 1);
+    const fresh = await world.init("fresh");
+    for (let i = 0; i < 15; i++) await use(`flink${i}`, transactions);
+    assert.ok(world.coordinator.evictedIds > 0);
+    world.restart();
+    for (let i = 15; i < 30; i++) await use(`flink${i}`, transactions);
+    await assert.doesNotReject(world.clock.settle(world.join(billing)));
+    if (transactions > 0) await world.clock.settle(world.join(fresh));
+  }
+});
+
+Deno.test("TransactionCoordinator leaves others a share of a partition's open transactions", async () => {
+  const world = new World();
+  const open: Producer[] = [];
+  for (let i = 0; i < OPEN_MAX * 2 / 3; i++) open.push(await world.open(`ann${i}`));
+  const limit = world.coordinator.metrics.find((entry) => "limit" in entry)!;
+  assert.equal((await limit.use()).used, open.length, "`check` warns by this number");
+  const late = await world.init("late");
+  for (let round = 0; round < 2; round++) {
+    await assert.rejects(world.clock.settle(world.join(late)), UnavailableError);
+    world.restart();
+  }
+  await world.clock.settle(world.join(late, "other"));
+  await world.end(await world.open("bob's", "bob"));
+  await world.end(open[0]!);
+  await world.pass(10);
+  await world.clock.settle(world.join(late));
+});
+
+Deno.test("An unchanged commit is written only once an hour", async () => {
+  const world = new World();
+  const written = [];
+  for (let minutes = 0; minutes <= 125; minutes += 25) {
+    written.push(await world.isWritten(5));
+    await world.pass(25 * 60_000);
+  }
+  assert.deepEqual(written, [true, false, false, true, false, false]);
+  const changes: Parameters<World["commit"]>[] = [
+    [6],
+    [6, { metadata: "m" }],
+    [6, { metadata: "m", leaderEpoch: 2 }],
+    [6, { metadata: "m", leaderEpoch: 2 }, "@owner"],
+  ];
+  for (const commit of changes) {
+    const twice = [await world.isWritten(...commit), await world.isWritten(...commit)];
+    assert.deepEqual(twice, [true, false], JSON.stringify(commit));
+  }
+});
+
+Deno.test("An unchanged commit is written behind one that is in flight", async () => {
+  const world = new World();
+  await world.isWritten(5);
+  const release = world.hold();
+  const both = [world.commit(9), world.commit(5)];
+  await world.clock.runFor(1);
+  release();
+  await world.clock.settle(Promise.all(both));
+  assert.equal(world.position, 5);
+  await world.isWritten([9, 5]);
+  assert.equal(world.position, 5);
+});
+
+Deno.test("An unchanged commit replaces a pending offset, also at the next coordinator", async () => {
+  for (const isRestarted of [false, true]) {
+    const world = new World();
+    await world.isWritten(5);
+    const producer = await world.init();
+    await world.clock.settle(world.addOffset(producer, 9));
+    if (isRestarted) world.restart();
+    const twice = [await world.isWritten(5), await world.isWritten(5)];
+    await world.end(producer);
+    assert.deepEqual([world.position, twice], [5, [true, false]]);
+  }
+});
+
+Deno.test("An unchanged commit fails at a coordinator that was replaced", async () => {
+  const world = new World();
+  await world.isWritten(5);
+  world.isReplaced = true;
+  await assert.rejects(world.isWritten(5), { name: "NotLeaderError" });
+});

@@ -1,0 +1,228 @@
+/**
+ * The one place where HTTP and Kafka requests get their memory. The sessions call it for every request, so a handler
+ * does nothing to be bounded. A request passes these steps:
+ *
+ * | step | share | reserves |
+ * | ---- | ----- | -------- |
+ * | its body is read (long_request.ts) | `longRequests` | the body's length |
+ * | {@link Admission.begin} | `requestState` | an estimate for each partition and item that it may touch |
+ * | its handler calls {@link Admission.broker} | `longMessages` | a message above 1 MiB, decompressed |
+ * | {@link Admission.respond} | the same two | the real length, until the client has read the response |
+ *
+ * ⛔ Y2: a request waits for the shares in this order only, and never for one that it holds. So requests can't deadlock.
+ *
+ * @module
+ */
+
+import type { Broker } from "../broker/mod.ts";
+import {
+  type MemoryPool,
+  READ_BYTES_MAX,
+  REQUEST_TIMEOUT_MS,
+  type Reservation,
+} from "../common/mod.ts";
+import { largestDecompressedBytes } from "../records/mod.ts";
+import type { Taken, TakeRequest } from "../features/queues/mod.ts";
+import { sizeOf } from "../features/compaction/key_lookup/mod.ts";
+import { LongMessages, type LongRead } from "./long_messages.ts";
+import type { AcceptedClient } from "./session.ts";
+
+/** Estimate of what a request holds for each partition that it touches, in bytes. */
+export const PARTITION_STATE_BYTES = 512;
+/** Smaller state and responses need no reservation, in bytes. The limit of connections bounds them. */
+const UNRESERVED_BYTES_MAX = 64 * 1024;
+/** Part of `requestState` that one estimate may take. Above it, a large request would wait until all others are done. */
+const ESTIMATE_FRACTION_MAX = 1 / 2;
+/** Maximum time that a request waits for memory, in milliseconds. Kafka's clients give up then, too. */
+export const ADMISSION_TIMEOUT_MS = 30_000;
+
+/** What a session knows of a request before it is handled. */
+export interface Estimate {
+  readonly bytes: number;
+  /** The response may be much longer. Such a request also waits while its user has many unread responses. */
+  readonly mayGrow: boolean;
+}
+
+/** The memory of one connection's requests. Only one of them at a time may use it. */
+export class Admission {
+  /** For a handler that needs a reservation for each read. */
+  readonly long: LongMessages;
+  readonly #client: Pick<AcceptedClient, "budgets" | "clock" | "connection">;
+  readonly #statePool: MemoryPool;
+  readonly #decompresses: boolean;
+  #state: Reservation | null = null;
+  /** For the longest message of the request. Limits of pages and fetches bound the others. */
+  #message: Reservation | null = null;
+  /** Number of requests that have ended. ⛔ A read may outlive its request, and must keep no memory then. */
+  #ended = 0;
+  #admitted: { inner: Broker; broker: Broker } | null = null;
+
+  /** @param options `decompresses`: whether the protocol's responses contain messages in decompressed form. */
+  constructor(
+    client: Pick<AcceptedClient, "budgets" | "clock" | "connection">,
+    { decompresses }: { decompresses: boolean },
+  ) {
+    this.#client = client;
+    this.#statePool = client.budgets.memory.pool("requestState");
+    this.#decompresses = decompresses;
+    this.long = new LongMessages(client.budgets.longMessages, client.connection);
+  }
+
+  /**
+   * Reserves memory for a request's state. Returns `undefined` if the request may begin at once.
+   *
+   * @throws {UnavailableError} if there is no memory in time.
+   */
+  begin({ bytes: estimateBytes, mayGrow }: Estimate): Promise<void> | undefined {
+    const { connection } = this.#client, pool = this.#statePool;
+    const isSmall = estimateBytes <= UNRESERVED_BYTES_MAX;
+    if (isSmall && !(mayGrow && pool.isAtLimit(connection.user))) return undefined;
+    this.releaseState();
+    const bytes = Math.min(estimateBytes, Math.floor(ESTIMATE_FRACTION_MAX * pool.capacityBytes));
+    this.#state = pool.tryReserve(bytes, connection.user, connection.holder());
+    if (this.#state !== null) return undefined;
+    return connection.reserve(pool, bytes, ADMISSION_TIMEOUT_MS).then((state) => {
+      this.#state = state;
+    });
+  }
+
+  /** Returns `inner` with admission of the messages that it returns. */
+  broker(inner: Broker): Broker {
+    if (this.#admitted?.inner !== inner) this.#admitted = { inner, broker: this.#admit(inner) };
+    return this.#admitted.broker;
+  }
+
+  /** Replaces the estimates by the length of the response. Returns the function to call when the client has read it. */
+  respond(lengthBytes: number): () => void {
+    const { budgets, connection } = this.#client, pool = this.#statePool;
+    const isLong = this.#message !== null && lengthBytes > READ_BYTES_MAX;
+    let held = isLong ? this.#message : null;
+    if (isLong) this.#message = null;
+    else if (lengthBytes > UNRESERVED_BYTES_MAX) {
+      held = pool.charge(lengthBytes, connection.user, connection.holder());
+    }
+    held?.resize(lengthBytes);
+    this.end();
+    if (held !== null && pool.usedBytes > pool.capacityBytes) budgets.onOverBudget();
+    return held?.release ?? doNothing;
+  }
+
+  /** Hands over the request's state. Returns the function that releases it. */
+  detachState(): () => void {
+    const state = this.#state;
+    this.#state = null;
+    return state?.release ?? doNothing;
+  }
+
+  releaseState(): void {
+    this.detachState()();
+  }
+
+  /** Call it when the client has read all messages of a response that goes on. */
+  releaseMessage(): void {
+    this.#message?.release();
+    this.#message = null;
+  }
+
+  /** Releases everything that the request holds. */
+  end(): void {
+    this.#ended++;
+    this.releaseState();
+    this.releaseMessage();
+  }
+
+  /** The calls of the broker that return messages, or that wait for them. */
+  #admit(inner: Broker): Broker {
+    const { queues, tables } = inner;
+    return overlay(inner, {
+      fetch: (partition, spec) =>
+        this.#read({
+          read: () => inner.fetch(partition, spec),
+          bytesOf: ({ bytes }) => this.#recordsBytes(bytes),
+          discard: ({ release }) => release?.(),
+        }),
+      growth: (...wait) => {
+        this.releaseMessage();
+        return inner.growth(...wait);
+      },
+      queues: overlay(queues, { take: (request) => this.#take(inner, request) }),
+      tables: overlay(tables, {
+        newest: (...question) =>
+          this.#read({
+            read: () => tables.newest(...question),
+            bytesOf: ({ row }) => row === null ? 0 : sizeOf(row.message),
+          }),
+        page: (...question) =>
+          this.#read({
+            read: () => tables.page(...question),
+            bytesOf: ({ rows }) => Math.max(0, ...rows.map(({ message }) => sizeOf(message))),
+          }),
+        changed: (...wait) => {
+          this.end();
+          return tables.changed(...wait);
+        },
+      }),
+    });
+  }
+
+  /** Jobs that find no memory go back without losing an attempt. */
+  #take({ queues }: Broker, request: TakeRequest): Promise<Taken[]> {
+    return this.#read({
+      read: (isRetry) => queues.take(isRetry ? { ...request, waitMs: 0 } : request),
+      bytesOf: (taken) =>
+        taken.reduce(
+          (sum, { bytes, lent }) => sum + this.#recordsBytes(bytes) + (lent?.bytes.length ?? 0),
+          0,
+        ),
+      // It is refused if the user has lost its rights meanwhile. The leases expire then.
+      discard: (taken) => void queues.giveBack(request, taken).catch(() => {}),
+      timeoutMs: Math.max(request.waitMs, REQUEST_TIMEOUT_MS),
+    });
+  }
+
+  #recordsBytes(records: Uint8Array): number {
+    return Math.max(records.length, this.#decompresses ? largestDecompressedBytes(records) : 0);
+  }
+
+  #read<Result>(
+    given: Pick<LongRead<Result>, "bytesOf" | "read"> & Partial<LongRead<Result>>,
+  ): Promise<Result> {
+    const ended = this.#ended;
+    // Not an async function: it would keep the dropped result while it waits.
+    return given.read(false).then((result) => {
+      if (ended !== this.#ended) return result;
+      const bytes = given.bytesOf(result);
+      if (bytes <= Math.max(READ_BYTES_MAX, this.#message?.bytes ?? 0)) return result;
+      this.releaseMessage();
+      this.#message = this.long.tryReserve(bytes);
+      if (this.#message !== null) return result;
+      given.discard?.(result);
+      return this.#retry({ discard: doNothing, timeoutMs: ADMISSION_TIMEOUT_MS, ...given }, bytes);
+    });
+  }
+
+  async #retry<Result>(long: LongRead<Result>, bytes: number): Promise<Result> {
+    const ended = this.#ended;
+    const bytesOf = (result: Result) => {
+      const resultBytes = long.bytesOf(result);
+      return resultBytes > READ_BYTES_MAX ? resultBytes : 0;
+    };
+    const { reservation, result } = await this.long.retry({ ...long, bytesOf }, bytes);
+    if (ended !== this.#ended || this.#message !== null) reservation?.release();
+    else this.#message = reservation;
+    return result;
+  }
+}
+
+/** Returns a view of `inner` in which `overrides` replaces some properties. */
+export function overlay<T extends object>(inner: T, overrides: Partial<T>): T {
+  return new Proxy(overrides as T, {
+    get(_, key) {
+      if (Object.hasOwn(overrides, key)) return overrides[key as keyof T];
+      const value = inner[key as keyof T];
+      return typeof value === "function" ? value.bind(inner) : value;
+    },
+  });
+}
+
+function doNothing(): void {}

@@ -1,0 +1,349 @@
+import assert from "node:assert/strict";
+import { fake } from "../../tests/helpers/fake.ts";
+import { MemoryBudget, NO_QUOTA, RequestBugs } from "../common/mod.ts";
+import { batchOf } from "../../storage/mod.ts";
+import {
+  type Clock,
+  type Connection,
+  CONNECTION_STEP_MS,
+  type Listener,
+  type Logger,
+  NetworkError,
+  silentLogger,
+  sleep,
+  TURN_MS,
+} from "../../world/mod.ts";
+import { SimClock } from "../../tests/sim/world/mod.ts";
+import { type Broker, unavailableBroker } from "../broker/mod.ts";
+import {
+  CHECK_MS,
+  CLIENT_CONNECTIONS_MAX,
+  ClientListener,
+  type ClientListenerParts,
+  LOGIN_TIMEOUT_MS,
+  SWEEP_MS,
+} from "./client_listener.ts";
+import { UserQuotas } from "../quotas/mod.ts";
+import { DisconnectError } from "./session.ts";
+import { openText } from "./text/mod.ts";
+import { testAccess } from "../../tests/helpers/protocols/mod.ts";
+import { FakeConnection } from "../../tests/helpers/text/mod.ts";
+
+const MAX_FRAME_BYTES = 1000;
+
+function partsWith(
+  clock: Clock,
+  service: Broker,
+  { logger = silentLogger, mustLogIn = false }: { logger?: Logger; mustLogIn?: boolean } = {},
+): ClientListenerParts {
+  const text = openText({ maxFrameBytes: MAX_FRAME_BYTES });
+  return {
+    sessions: { text, kafka: null, http: null, tls: null },
+    memory: new MemoryBudget(clock),
+    partitionCount: () => 1,
+    clock,
+    logger,
+    bugs: new RequestBugs({ clock, logger }),
+    maxFrameBytes: MAX_FRAME_BYTES,
+    openAccess: () => testAccess(service, { mustLogIn }),
+    quotas: new UserQuotas({ clock, quotaOf: () => null }),
+  };
+}
+
+function listenerWith(
+  listener: Listener,
+  ...parts: Parameters<typeof partsWith>
+): ClientListener {
+  return new ClientListener([listener], partsWith(...parts));
+}
+
+Deno.test("ClientListener logs clients without TLS, or that can't be told what is wrong, once a minute", async () => {
+  const errors = [new NetworkError("NoTls", "no TLS"), new DisconnectError("it has 9 bytes")];
+  const broken: Connection = {
+    remote: "n2:1",
+    read: () => Promise.reject(errors[accepted % 2]),
+    write: () => Promise.resolve(),
+    close: () => {},
+  };
+  const clock = new SimClock();
+  let accepted = 0;
+  const listener: Listener = {
+    address: { host: "n1", port: 8080 },
+    accept: async () => {
+      if (accepted++ > 0) await sleep(clock, 20_000);
+      return accepted > 6 ? null : broken;
+    },
+    close: () => {},
+  };
+  const lines: string[] = [];
+  const logger = { ...silentLogger, log: (_level: string, line: string) => lines.push(line) };
+  const clients = listenerWith(listener, clock, unavailableBroker("not needed"), { logger });
+  clients.start();
+  await clock.runFor(120_000);
+  assert.deepEqual(lines.sort(), [
+    ...Array(2).fill("a client doesn't use TLS, which this port requires"),
+    ...Array(2).fill("a client was disconnected"),
+  ]);
+  clients.close();
+});
+
+Deno.test("ClientListener refuses a connection above the limit with `unavailable`", async () => {
+  const idle = new FakeConnection();
+  const last = new FakeConnection();
+  const refused = [last, new FakeConnection()];
+  let accepted = 0;
+  const listener: Listener = {
+    address: { host: "n1", port: 8080 },
+    accept: () => {
+      accepted++;
+      if (accepted <= CLIENT_CONNECTIONS_MAX) return Promise.resolve(idle);
+      return Promise.resolve(refused[accepted - CLIENT_CONNECTIONS_MAX - 1] ?? null);
+    },
+    close: () => {},
+  };
+  const clock = new SimClock();
+  const lines: string[] = [];
+  const logger = { ...silentLogger, log: (_level: string, line: string) => lines.push(line) };
+  const clients = listenerWith(listener, clock, unavailableBroker("not needed"), { logger });
+  clients.start();
+  await clock.runFor(1);
+  assert.deepEqual(refused.map(({ responses }) => responses.length), [1, 1]);
+  assert.deepEqual(lines, ["this node refuses clients: it serves as many as it can"]);
+  // Because of this text a client uses another node, and a tail continues there.
+  assert.match(last.responses[0]!, /^ERR unavailable: /);
+  assert.ok(last.isClosed);
+  clients.close();
+});
+
+Deno.test("ClientListener doesn't close a client that reads a long response slowly", async () => {
+  const clock = new SimClock();
+  const bytesPerMs = 100;
+  const message = new Uint8Array(10 * SWEEP_MS * bytesPerMs / 2);
+  class SlowLine extends FakeConnection {
+    override async write(bytes: Uint8Array): Promise<void> {
+      await sleep(clock, bytes.length / bytesPerMs);
+      if (this.isClosed) throw new Error("closed");
+      await super.write(bytes);
+    }
+  }
+  const line = new SlowLine();
+  const listener = listenerOf([line]);
+  const service = Object.assign(unavailableBroker("not needed"), {
+    consume: () => Promise.resolve({ ...batchOf(message), isExhausted: true }),
+  });
+  const clients = listenerWith(listener, clock, fake<Broker>(service));
+  clients.start();
+  line.requests("GET t");
+  await clock.runFor(6 * SWEEP_MS);
+  assert.equal(line.responses.length, 1);
+  assert.ok(!line.isClosed);
+  clients.close();
+});
+
+Deno.test("ClientListener.drain() serves clients that understand `unavailable` a little longer, and closes others", async () => {
+  const clock = new SimClock();
+  const [versed, plain, quiet] = [new FakeConnection(), new FakeConnection(), new FakeConnection()];
+  const late = new FakeConnection();
+  const listener = listenerOf([versed, plain, quiet, late]);
+  const service = unavailableBroker("this node is stopping");
+  const clients = listenerWith(listener, clock, service);
+  clients.start();
+  versed.requests("PING");
+  quiet.requests("AUTH x");
+  await clock.runFor(1);
+  quiet.requests("PING"); // a check of the connection
+  await clock.runFor(5000);
+  late.requests("PING"); // the same, before its first request
+  await clock.runFor(1);
+  const drained = clients.drain(1000);
+  await clock.runFor(1);
+  for (const client of [versed, plain, quiet, late]) client.requests("PUT t 1");
+  await clock.settle(drained);
+  assert.deepEqual(versed.responses, ["OK", "ERR unavailable: this node is stopping"]);
+  assert.deepEqual(plain.responses, []);
+  assert.deepEqual(quiet.responses, ["OK", "OK"]);
+  assert.deepEqual(late.responses, ["OK"]);
+  assert.ok([versed, plain, quiet, late].every(({ isClosed }) => isClosed));
+  clients.close();
+});
+
+Deno.test("ClientListener closes connections without a login after the time limit, where one is needed", async () => {
+  for (const mustLogIn of [true, false]) {
+    const clock = new SimClock();
+    const silent = new FakeConnection();
+    const listener = listenerOf([silent]);
+    const service = unavailableBroker("not needed");
+    const clients = listenerWith(listener, clock, service, { mustLogIn });
+    clients.start();
+    await clock.runFor(LOGIN_TIMEOUT_MS - 1);
+    assert.ok(!silent.isClosed);
+    await clock.runFor(2);
+    assert.equal(silent.isClosed, mustLogIn);
+    clients.close();
+  }
+});
+
+Deno.test("ClientListener ends the connection of a client that is logged out", async () => {
+  const clock = new SimClock();
+  const [idle, other] = [new FakeConnection(), new FakeConnection()];
+  const listener = listenerOf([idle, other]);
+  const loggedOut = new Set<Connection>();
+  const clients = new ClientListener([listener], {
+    ...partsWith(clock, unavailableBroker("not needed")),
+    openAccess: (connection) => ({
+      ...testAccess({}),
+      get mustLogIn() {
+        return loggedOut.has(connection);
+      },
+    }),
+  });
+  clients.start();
+  for (const client of [idle, other]) client.requests("PING");
+  await clock.runFor(10 * CHECK_MS);
+  loggedOut.add(idle);
+  await clock.runFor(CHECK_MS + 1);
+  assert.deepEqual(idle.responses, ["OK", "ERR password required: log in again"]);
+  assert.deepEqual([idle.isClosed, other.isClosed], [true, false]);
+  clients.close();
+});
+
+Deno.test("ClientListener ends clients that don't read the answer to their login, and nothing else", async () => {
+  const clock = new SimClock();
+  const clients = [new FakeConnection(), new FakeConnection(), new FakeConnection()];
+  const listener = listenerOf(clients);
+  const states = new Map<Connection, { mustLogIn: boolean }>();
+  const listening = new ClientListener([listener], {
+    ...partsWith(clock, unavailableBroker("not needed")),
+    openAccess: (connection, onLogIn) => {
+      const access = {
+        ...testAccess({}, { mustLogIn: true }),
+        logInWith: () => {
+          access.mustLogIn = false;
+          return Promise.resolve(onLogIn());
+        },
+      };
+      states.set(connection, access);
+      return access;
+    },
+  });
+  listening.start();
+  const [changed, stuck, reading] = clients as [FakeConnection, FakeConnection, FakeConnection];
+  for (const client of [changed, stuck]) client.isDeaf = true;
+  for (const client of clients) client.requests("PING", "AUTH alice secret");
+  await clock.runFor(1);
+  // Its password is changed: the node wants to tell that while the answer to the login is being written.
+  states.get(changed)!.mustLogIn = true;
+  await clock.runFor(CHECK_MS);
+  assert.deepEqual(clients.map(({ isClosed }) => isClosed), [true, false, false]);
+  await clock.runFor(2 * SWEEP_MS);
+  assert.deepEqual(clients.map(({ isClosed }) => isClosed), [true, true, false]);
+  assert.equal(reading.responses.at(-1), "OK");
+  listening.close();
+});
+
+Deno.test("ClientListener refuses a login above the user's quota of connections", async () => {
+  const clock = new SimClock();
+  const clients = [new FakeConnection(), new FakeConnection(), new FakeConnection()];
+  const listener = listenerOf(clients);
+  const quota = { ...NO_QUOTA, connections: 1 };
+  const quotas = new UserQuotas({ clock, quotaOf: (user) => user === "alice" ? quota : null });
+  const lines: string[] = [];
+  const service = unavailableBroker("not needed");
+  const listening = new ClientListener([listener], {
+    ...partsWith(clock, service),
+    logger: { ...silentLogger, log: (_level, message) => void lines.push(message) },
+    quotas,
+    openAccess: (_connection, onLogIn) => {
+      const access = {
+        ...testAccess(service),
+        user: null as string | null,
+        logInWith: async (name: Uint8Array) => {
+          access.user = new TextDecoder().decode(name);
+          await Promise.resolve();
+          onLogIn();
+        },
+      };
+      return access;
+    },
+  });
+  listening.start();
+  for (const [i, name] of ["alice", "bob", "alice"].entries()) {
+    clients[i]!.requests(`AUTH ${name}`);
+    await clock.runFor(1);
+  }
+  assert.deepEqual(clients.map(({ responses: [answer] }) => answer?.slice(0, 16)), [
+    "OK",
+    "OK",
+    "ERR unavailable:",
+  ]);
+  assert.deepEqual(lines, ["a user wants more connections than its quota"]);
+  quotas.connectionsMax = () => assert.fail("the connections of a user are counted again");
+  clients[0]!.requests("AUTH alice");
+  await clock.runFor(1);
+  assert.equal(clients[0]!.responses.at(-1), "OK");
+  listening.close();
+});
+
+Deno.test("ClientListener leaves other users a share of the connections", async () => {
+  const clock = new SimClock();
+  const share = Math.floor(CLIENT_CONNECTIONS_MAX * 2 / 3);
+  const [ann, bob] = [new FakeConnection(), new FakeConnection()];
+  const service = unavailableBroker("not needed");
+  const listening = new ClientListener([
+    listenerOf([...Array(share).fill(new FakeConnection()), ann, bob]),
+  ], {
+    ...partsWith(clock, service),
+    openAccess: (_connection, onLogIn) => {
+      const logInWith = (name: Uint8Array) => {
+        access.user = new TextDecoder().decode(name);
+        return Promise.try(onLogIn);
+      };
+      const access = { ...testAccess(service), user: "ann", logInWith };
+      return access;
+    },
+  });
+  listening.start();
+  await clock.runFor(1);
+  bob.requests("AUTH bob");
+  await clock.runFor(1);
+  ann.requests("AUTH ann");
+  await clock.runFor(1);
+  assert.deepEqual(bob.responses, ["OK"]);
+  assert.match(ann.responses[0]!, /^ERR unavailable: user ann has as many connections/);
+  listening.close();
+});
+
+/** A listener that accepts these connections, and then no more. */
+function listenerOf(clients: readonly Connection[]): Listener {
+  const connections: (Connection | null)[] = [...clients, null];
+  return {
+    address: { host: "n1", port: 8080 },
+    accept: () => Promise.resolve(connections.shift()!),
+    close: () => {},
+  };
+}
+
+Deno.test("ClientListener lets new connections take turns if they send their first request together", async () => {
+  const clock = new SimClock();
+  const perTurn = TURN_MS / CONNECTION_STEP_MS;
+  const connections = Array.from({ length: 5 * perTurn }, () => new FakeConnection());
+  const waiting = [...connections];
+  const clients = listenerWith(
+    {
+      address: { host: "n1", port: 8080 },
+      accept: () => Promise.resolve(waiting.pop() ?? null),
+      close: () => {},
+    },
+    clock,
+    unavailableBroker("not needed"),
+  );
+  clients.start();
+  await clock.runFor(1);
+  const answered = () => connections.filter(({ responses }) => responses.length > 0).length;
+  for (const connection of connections) connection.requests("PING");
+  await new Promise((resolve) => setTimeout(resolve));
+  assert.equal(answered(), perTurn);
+  await clock.runFor(1);
+  assert.equal(answered(), connections.length);
+  clients.close();
+});

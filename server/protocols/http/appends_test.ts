@@ -1,0 +1,105 @@
+import assert from "node:assert/strict";
+import { fake } from "../../../tests/helpers/fake.ts";
+import { crc32cByTables, DiskFullError } from "../../../storage/mod.ts";
+import { sleep } from "../../../world/mod.ts";
+import { RealClock } from "../../../world/real/mod.ts";
+import type { Broker } from "../../broker/mod.ts";
+import { UnavailableError } from "../../common/mod.ts";
+import { decodeBatchHeader } from "../../records/mod.ts";
+import { appendLines, appendMessages } from "./appends.ts";
+import { HttpError } from "./problems.ts";
+
+Deno.test("appendLines() says how many lines were stored before one that was refused, and behind it", async () => {
+  const clock = new RealClock();
+  const counts: number[] = [];
+  const third = Promise.withResolvers<void>();
+  let end = 0;
+  const append = async (_partition: string, batch: Uint8Array) => {
+    const { recordCount } = decodeBatchHeader(batch);
+    counts.push(recordCount);
+    if (counts.length === 2) {
+      await third.promise;
+      // The disk has room for the shorter batch behind this one.
+      throw new DiskFullError("no room");
+    }
+    if (counts.length === 3) third.resolve();
+    end += recordCount;
+    return end - recordCount;
+  };
+  const broker = fake<Broker>({
+    describeTopic: () => Promise.resolve(null),
+    openAppends: () => ({ append }),
+    partitions: { forKey: () => Promise.resolve("logs") },
+  });
+  async function* lines(): AsyncGenerator<Uint8Array> {
+    for (const length of [100, 300_000, 300_000, 100]) {
+      yield new TextEncoder().encode(`${"x".repeat(length)}\n`);
+    }
+    await third.promise;
+    for (;;) {
+      await sleep(clock, 1);
+      yield new TextEncoder().encode("later\n");
+    }
+  }
+  const parts = { broker, clock, connection: 0, crc32c: crc32cByTables, maxFrameBytes: 1e6 };
+  const options = { lines: lines(), onStored: () => {}, partition: undefined };
+  await assert.rejects(appendLines(parts, "logs", options), {
+    status: 507,
+    message: /: 2 lines were stored before that, and 1 of those behind it$/,
+  });
+  assert.deepEqual(counts, [2, 1, 1]);
+});
+
+Deno.test("appendLines() makes no batches that are larger than the topic takes", async () => {
+  const lengths: number[] = [];
+  let end = 0;
+  const append = async (_partition: string, batch: Uint8Array) => {
+    await Promise.resolve();
+    lengths.push(batch.length);
+    const { recordCount } = decodeBatchHeader(batch);
+    end += recordCount;
+    return end - recordCount;
+  };
+  const broker = fake<Broker>({
+    describeTopic: () => Promise.resolve({ settings: { "max.message.bytes": "1000" } }),
+    openAppends: () => ({ append }),
+    partitions: { forKey: () => Promise.resolve("logs") },
+  });
+  async function* lines(): AsyncGenerator<Uint8Array> {
+    await Promise.resolve();
+    yield new TextEncoder().encode(`${"x".repeat(100)}\n`.repeat(200) + "x".repeat(900));
+  }
+  const clock = new RealClock();
+  const parts = { broker, clock, connection: 0, crc32c: crc32cByTables, maxFrameBytes: 1e6 };
+  const options = { lines: lines(), onStored: () => {}, partition: undefined };
+  const { count, lastOffset } = await appendLines(parts, "logs", options);
+  assert.deepEqual([count, lastOffset], [201, 200]);
+  assert.ok(Math.max(...lengths) <= 1000 && lengths.length < 30, lengths.join());
+});
+
+Deno.test("appendMessages() says whether other partitions have stored some of the messages", async () => {
+  const failing = new Set<string>();
+  let refusal: Error = new UnavailableError("no leader");
+  const append = async (partition: string) => {
+    await Promise.resolve();
+    if (failing.has(partition)) throw refusal;
+    return 7;
+  };
+  const broker = fake<Broker>({
+    tables: { partitionsWith: () => Promise.resolve(null) },
+    openAppends: () => ({ append }),
+    partitions: { forKey: (_name, { key }) => Promise.resolve(`logs/${key}`) },
+  });
+  const clock = new RealClock();
+  const parts = { broker, clock, connection: 0, crc32c: crc32cByTables, maxFrameBytes: 1e6 };
+  const messages = [0, 1, 1].map((key) => ({ key: Uint8Array.of(key), value: null, headers: [] }));
+  const send = () => appendMessages(parts, "logs", { idempotencyKey: undefined, messages });
+  assert.deepEqual((await send()).map(({ offset }) => offset), [7, 7, 8]);
+  failing.add("logs/0");
+  await assert.rejects(send(), { status: 504, message: /^stored 2 of 3 messages, .*no leader/ });
+  refusal = new HttpError(409, "idempotencyKeyReused", "the key was used before");
+  await assert.rejects(send(), { status: 409, message: /used before: stored 2 of 3 messages$/ });
+  refusal = new UnavailableError("no leader");
+  failing.add("logs/1");
+  await assert.rejects(send(), UnavailableError);
+});

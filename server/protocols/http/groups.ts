@@ -1,0 +1,196 @@
+/**
+ * Routes for groups of consumers.
+ *
+ * @module
+ */
+
+import { createRoute, z } from "@hono/zod-openapi";
+import type { GroupReport, ResetTarget } from "../../common/mod.ts";
+import type { Broker } from "../../broker/mod.ts";
+import { GroupError } from "../../features/groups/mod.ts";
+import { timeText } from "./message_json.ts";
+import { type App, contentOf, jsonOf, newApp, PROBLEMS } from "./routes.ts";
+import { count, only, page, pageOf, PageQuery, PARTITION_MAX, time, TopicName } from "./schemas.ts";
+
+/** A member of a group. */
+export const GroupMember = z.object({
+  id: z.string(),
+  client: z.string().describe("What the client calls itself"),
+  host: z.string(),
+  partitions: count.describe("Number of partitions that it reads"),
+}).openapi("GroupMember");
+export type GroupMember = z.infer<typeof GroupMember>;
+
+/** Where a group is in a partition. */
+export const GroupOffset = z.object({
+  topic: z.string(),
+  partition: count,
+  committed: count.nullable().describe("Offset of the next message to read; null: none yet"),
+  end: count.nullable().describe("Offset behind the last message; null: the leader doesn't answer"),
+  lag: count.nullable().describe("Messages that the group has not read yet"),
+  member: z.string().nullable().describe("Id of the member that reads the partition"),
+  committedTime: time.nullable(),
+}).openapi("GroupOffset");
+export type GroupOffset = z.infer<typeof GroupOffset>;
+
+/** A group in a list. */
+export const Group = z.object({
+  name: z.string(),
+  kind: z.string().describe("`classic`, `consumer` (KIP-848), or `simple`: it only has offsets"),
+  state: z.string(),
+  memberCount: count,
+  topics: z.array(z.string()),
+  partitionCount: count.describe("Partitions that it reads, or has a position in"),
+  lag: count.nullable().describe("Messages that the group has not read yet, in all partitions"),
+}).openapi("Group");
+export type Group = z.infer<typeof Group>;
+
+/** Everything about one group. */
+export const GroupDetails = Group.extend({
+  members: z.array(GroupMember),
+  positions: z.array(GroupOffset),
+}).openapi("GroupDetails");
+export type GroupDetails = z.infer<typeof GroupDetails>;
+
+/** A page of groups. */
+export const GroupPage = z.object({ groups: z.array(Group), ...page })
+  .openapi("GroupPage");
+export type GroupPage = z.infer<typeof GroupPage>;
+
+const reset = {
+  topic: TopicName,
+  partition: count.max(PARTITION_MAX).optional().describe("Default: all"),
+  dryRun: z.boolean().default(false).describe("Only say what would change"),
+};
+
+/** Where to move a group. */
+export const GroupReset = z.union([
+  only({ ...reset, offset: count }),
+  only({
+    ...reset,
+    time: z.iso.datetime({ offset: true, error: "write it as 2026-12-20T22:50:00Z" }),
+  }).describe("To the first message at or after this time"),
+  only({ ...reset, to: z.enum(["first", "end"]) }),
+]).openapi("GroupReset");
+
+/** The same for whoever makes it. One of `offset`, `time` and `to` is there. */
+export interface GroupReset {
+  topic: string;
+  partition?: number | undefined;
+  offset?: number;
+  time?: string;
+  to?: "first" | "end";
+  dryRun?: boolean;
+}
+
+/** What a reset changes. */
+export const GroupChanges = z.object({
+  changes: z.array(z.object({
+    topic: z.string(),
+    partition: count,
+    from: count.nullable(),
+    to: count,
+  })),
+}).openapi("GroupChanges");
+export type GroupChanges = z.infer<typeof GroupChanges>;
+
+export const GroupName: z.ZodString = z.string().min(1).max(1000).openapi({ example: "billing" });
+/** The group in a path. */
+export const GroupPath = z.object({ group: GroupName });
+
+const tags = ["Groups"];
+const path = "/v1/groups/{group}";
+
+const listGroups = createRoute({
+  ...{ tags, method: "get", path: "/v1/groups", summary: "List groups by name" },
+  request: { query: PageQuery },
+  responses: { 200: jsonOf(GroupPage, "A page"), ...PROBLEMS },
+});
+
+const getGroup = createRoute({
+  ...{ tags, method: "get", path, summary: "Describe a group" },
+  request: { params: GroupPath },
+  responses: { 200: jsonOf(GroupDetails, "The group"), ...PROBLEMS },
+});
+
+const deleteGroup = createRoute({
+  ...{ tags, method: "delete", path, summary: "Delete a group without members" },
+  request: { params: GroupPath },
+  responses: { 204: { description: "It is gone, with its positions" }, ...PROBLEMS },
+});
+
+const resetGroup = createRoute({
+  ...{ tags, method: "post", path: `${path}/reset`, summary: "Move a group without members" },
+  request: { params: GroupPath, body: { required: true, ...contentOf(GroupReset) } },
+  responses: { 200: jsonOf(GroupChanges, "What has changed, or would change"), ...PROBLEMS },
+});
+
+/** Makes the routes. */
+export function groupRoutes(): App {
+  const app = newApp();
+  app.openapi(listGroups, async (context) => {
+    const reports = await context.var.access.broker().groupReports();
+    const page = pageOf(reports, ({ group }) => group, context.req.valid("query"));
+    return context.json({ ...page.place, groups: page.items.map(groupOf) }, 200);
+  });
+  app.openapi(getGroup, async (context) => {
+    const { group } = context.req.valid("param");
+    return context.json(detailsOf(await mustFind(context.var.access.broker(), group)), 200);
+  });
+  app.openapi(deleteGroup, async (context) => {
+    const { group } = context.req.valid("param");
+    const broker = context.var.access.broker();
+    await mustFind(broker, group);
+    await broker.deleteGroup(group);
+    return context.body(null, 204);
+  });
+  app.openapi(resetGroup, async (context) => {
+    const { group } = context.req.valid("param");
+    const target = targetOf(context.req.valid("json"));
+    const changes = await context.var.access.broker().resetGroup(group, target);
+    return context.json({ changes: [...changes] }, 200);
+  });
+  return app;
+}
+
+async function mustFind(broker: Broker, group: string): Promise<GroupReport> {
+  const [report] = await broker.groupReports(group);
+  if (report === undefined) throw new GroupError("unknownGroup", `there is no group ${group}`);
+  return report;
+}
+
+function targetOf(reset: GroupReset): ResetTarget {
+  const { dryRun: isDryRun = false, offset, partition = null, time, to = "end", topic } = reset;
+  const place = offset !== undefined
+    ? { offset }
+    : time !== undefined
+    ? { time: Date.parse(time) }
+    : to;
+  return { topic, partition, to: place, isDryRun };
+}
+
+function groupOf({ group: name, kind, lag, members, positions, state }: GroupReport): Group {
+  return {
+    ...{ name, lag, state },
+    kind: kind ?? "simple",
+    memberCount: members.length,
+    topics: [...new Set(positions.map(({ topic }) => topic))],
+    partitionCount: positions.length,
+  };
+}
+
+function detailsOf(report: GroupReport): GroupDetails {
+  const partitions = new Map<string | null, number>();
+  for (const { member } of report.positions) {
+    partitions.set(member, (partitions.get(member) ?? 0) + 1);
+  }
+  return {
+    ...groupOf(report),
+    members: report.members.map((member) => (
+      { ...member, partitions: partitions.get(member.id) ?? 0 }
+    )),
+    positions: report.positions.map(({ committed_ms: committedMs, ...position }) => (
+      { ...position, committedTime: committedMs === null ? null : timeText(committedMs) }
+    )),
+  };
+}

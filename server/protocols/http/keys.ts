@@ -1,0 +1,166 @@
+/**
+ * Routes for a compacted topic as a table: the newest message of each key.
+ *
+ * @module
+ */
+
+import { createRoute, z } from "@hono/zod-openapi";
+import type { KeyLookupResult, TableRow } from "../../features/compaction/key_lookup/mod.ts";
+import { Message, messageJson } from "./message_json.ts";
+import { takeBytes } from "./messages.ts";
+import { HttpError } from "./problems.ts";
+import { type App, jsonOf, newApp, PROBLEMS } from "./routes.ts";
+import { count, integer, TopicPath } from "./schemas.ts";
+
+/** The longest wait for the next message of a key, milliseconds. */
+const WAIT_MS_MAX = 60_000;
+/** Each row of a page is a read of its own. */
+const PAGE_ROWS_MAX = 200;
+/** In a URL, also in Base64. The whole head of a request has at most 16 KiB. */
+const KEY_CHARS_MAX = 4000;
+/** What a client that knows of no value has seen. */
+const NOTHING_SEEN = "none";
+const ENCODER = new TextEncoder();
+
+const losses = z.array(z.object({ partition: count, first: count, end: count })).optional()
+  .describe(
+    "Offsets from `first` to `end`, exclusive, within which a restore has lost messages. " +
+      "If this is present, the answer may be stale",
+  );
+
+/** The newest message of a key. */
+const KeyValue = Message.extend({ losses }).openapi("KeyValue");
+
+/** Some rows of a table. */
+export const KeyPage = z.object({
+  messages: z.array(Message).describe("The newest message of each key. Deleted keys are left out"),
+  next: z.string().nullable().describe("`after` of the next page; null: no more"),
+  hasLongKeys: z.boolean().optional().describe(
+    "Present if the topic has keys of more than 6,000 bytes. They are left out",
+  ),
+  losses,
+}).openapi("KeyPage");
+export type KeyPage = z.infer<typeof KeyPage>;
+
+const base64 = z.string().max(2 * KEY_CHARS_MAX);
+const tags = ["Messages"];
+const path = "/v1/topics/{topic}/keys";
+
+const listKeys = createRoute({
+  ...{ tags, method: "get", path, summary: "List the keys of a compacted topic" },
+  request: {
+    params: TopicPath,
+    query: z.object({
+      limit: integer(1, PAGE_ROWS_MAX).default(50),
+      after: base64.optional().describe("`next` of the page before"),
+      search: z.string().max(200).default("").describe("A part of the key"),
+    }),
+  },
+  responses: { 200: jsonOf(KeyPage, "Rows in the order of their keys' bytes"), ...PROBLEMS },
+});
+
+const getKey = createRoute({
+  ...{ tags, method: "get", path: `${path}/{key}`, summary: "Get the newest value of a key" },
+  description:
+    "For compacted topics. If several partitions have the key, the newest time counts. " +
+    "The answer is 404 `unknownKey` if the key has no value, or is deleted.",
+  request: {
+    params: TopicPath.extend({ key: z.string().max(KEY_CHARS_MAX) }),
+    query: z.object({
+      encoding: z.enum(["text", "base64url"]).default("text").describe("How the key is written"),
+      wait: integer(0, WAIT_MS_MAX).default(0).describe(
+        "Wait so many milliseconds for the key's next message. After that the answer is the present one",
+      ),
+      seen: z.string().regex(/^(\d{1,5}:\d{1,16}|none)$/, "write it as partition:offset, or none")
+        .optional().describe(
+          "Wait only if this is still the answer: `partition:offset`, or `none`",
+        ),
+    }),
+  },
+  responses: { 200: jsonOf(KeyValue, "The newest message with this key"), ...PROBLEMS },
+});
+
+/** Makes the routes. */
+export function keyRoutes(): App {
+  const app = newApp();
+  app.openapi(listKeys, async (context) => {
+    const { session } = context.env;
+    const { signal } = context.req.raw;
+    const { after, limit, search } = context.req.valid("query");
+    const page = await context.var.access.broker().tables.page(
+      context.req.valid("param").topic,
+      {
+        search: ENCODER.encode(search),
+        after: after === undefined ? null : decode("after", after),
+        count: limit,
+        bytesMax: takeBytes(session.client, signal),
+      },
+    );
+    const { rows } = page;
+    const messages = rows.map(({ message, partition }) =>
+      messageJson(partition, message, context.env.longValues)
+    );
+    const next = page.next?.toBase64({ alphabet: "base64url" }) ?? null;
+    const omitted = page.hasLongKeys ? { hasLongKeys: true } : {};
+    return context.json({ messages, next, ...lossesField(page), ...omitted }, 200);
+  });
+  app.openapi(getKey, async (context) => {
+    const { session } = context.env;
+    const { key: text, topic } = context.req.valid("param");
+    const { encoding, seen, wait: waitMs } = context.req.valid("query");
+    const key = encoding === "text" ? ENCODER.encode(text) : decode("key", text);
+    const { tables } = context.var.access.broker();
+    let answer = await tables.newest(topic, key);
+    if (waitMs > 0 && (seen === undefined || seen === placeOf(answer.row))) {
+      answer = { ...answer, row: null }; // thousands may wait, and it may be long
+      const signal = AbortSignal.any([session.finishing, context.req.raw.signal]);
+      await tables.changed(topic, key, { signal, stamp: answer.stamp, waitMs });
+      answer = await tables.newest(topic, key);
+    }
+    const { row } = answer;
+    if (row === null) throw unknownKey(`${topic} has no value for ${text}`, answer);
+    return context.json(
+      {
+        ...messageJson(row.partition, row.message, context.env.longValues),
+        ...lossesField(answer),
+      },
+      200,
+    );
+  });
+  return app;
+}
+
+function lossesField({ losses }: Pick<KeyLookupResult, "losses">): Pick<KeyPage, "losses"> {
+  return losses.length === 0 ? {} : { losses: [...losses] };
+}
+
+function unknownKey(text: string, { shadowedIn, losses }: KeyLookupResult): HttpError {
+  const sentences = [text];
+  if (shadowedIn.length > 0) {
+    sentences.push(
+      `Partition ${shadowedIn[0]} still has an older value, which returns when compaction removes ` +
+        "the tombstone: delete the key over HTTP, without a partition",
+    );
+  }
+  if (losses.length > 0) {
+    const { end, first, partition } = losses[0]!;
+    sentences.push(
+      `A restore has lost messages in partition ${partition}, between offsets ${first} and ${
+        end - 1
+      }`,
+    );
+  }
+  return new HttpError(404, "unknownKey", sentences.join(". "));
+}
+
+function placeOf(row: TableRow | null): string {
+  return row === null ? NOTHING_SEEN : `${row.partition}:${row.message.offset}`;
+}
+
+function decode(name: string, text: string): Uint8Array {
+  try {
+    return Uint8Array.fromBase64(text, { alphabet: "base64url" });
+  } catch {
+    throw new HttpError(400, "invalidRequest", `${name}: ${text} is not in base64url`);
+  }
+}

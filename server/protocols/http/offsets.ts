@@ -1,0 +1,111 @@
+/**
+ * Routes for the offsets of a topic, and for the commits of consumers that are no members of their group.
+ *
+ * @module
+ */
+
+import { createRoute, z } from "@hono/zod-openapi";
+import { errorCodeOf } from "../../common/mod.ts";
+import { NOBODY } from "../../features/groups/mod.ts";
+import { parsePartitionName } from "../../metadata/mod.ts";
+import { GroupName, GroupPath } from "./groups.ts";
+import { type App, contentOf, jsonOf, newApp, PROBLEMS } from "./routes.ts";
+import {
+  count,
+  integer,
+  listOf,
+  only,
+  PARTITION_MAX,
+  partitionIn,
+  TopicName,
+  TopicPath,
+} from "./schemas.ts";
+import { mustDescribe } from "./topics.ts";
+
+const TopicOffsets = z.object({
+  topicId: z.string(),
+  partitions: z.array(z.object({
+    partition: count,
+    startOffset: count.describe("The log start offset: earlier messages were trimmed"),
+    endOffset: count.nullable().describe("The last stable offset; null: the leader doesn't answer"),
+    committedOffset: count.nullable().describe("That of `group`; null: it has none"),
+  })),
+}).openapi("TopicOffsets");
+
+const OffsetCommit = only({
+  topic: TopicName,
+  topicId: z.string().max(36).optional().describe("If the topic has another id now: 410"),
+  offsets: listOf(only({
+    partition: count.max(PARTITION_MAX).optional().describe("Needed if the topic has several"),
+    offset: count.describe("Offset of the next message to read"),
+  })),
+}).openapi("OffsetCommit");
+
+const getOffsets = createRoute({
+  tags: ["Topics"],
+  method: "get",
+  path: "/v1/topics/{topic}/offsets",
+  summary: "List start, end and committed offsets",
+  request: {
+    params: TopicPath,
+    query: z.object({
+      partition: integer(0, PARTITION_MAX).optional().describe("Default: all"),
+      group: GroupName.optional(),
+    }),
+  },
+  responses: { 200: jsonOf(TopicOffsets, "The offsets"), ...PROBLEMS },
+});
+
+const commitOffsets = createRoute({
+  tags: ["Groups"],
+  method: "post",
+  path: "/v1/groups/{group}/offsets",
+  summary: "Commit offsets",
+  description: "The group must have no members. These offsets never expire.",
+  request: { params: GroupPath, body: { required: true, ...contentOf(OffsetCommit) } },
+  responses: { 204: { description: "They are committed" }, ...PROBLEMS },
+});
+
+/** Makes the routes. */
+export function offsetRoutes(): App {
+  const app = newApp();
+  app.openapi(getOffsets, async (context) => {
+    const { topic } = context.req.valid("param"), { group, partition } = context.req.valid("query");
+    const broker = context.var.access.broker();
+    const names = await broker.partitions.allOf(partitionIn(topic, partition));
+    const ranges = await Promise.all(
+      names.map((name) =>
+        broker.offsets(name).catch(async (error) => {
+          if (errorCodeOf(error) !== "unavailable") throw error;
+          return { first: await broker.firstOffset(name), stable: null, topicId: null };
+        })
+      ),
+    );
+    // ⛔ The id before the commits. If the topic is re-created between them, the next fetch or commit is refused.
+    const topicId = ranges[0]!.topicId ?? (await mustDescribe(broker, topic)).topicId;
+    const commits = group === undefined ? null : await broker.groups.positionsOf(group, names);
+    const partitions = names.map((name, i) => {
+      const { first: startOffset, stable: endOffset } = ranges[i]!, commit = commits?.get(name);
+      if (commit instanceof Error) throw commit;
+      const committedOffset = commit?.offset ?? null;
+      return { partition: parsePartitionName(name).index, startOffset, endOffset, committedOffset };
+    });
+    return context.json({ topicId, partitions }, 200);
+  });
+  app.openapi(commitOffsets, async (context) => {
+    const { offsets, topic, topicId } = context.req.valid("json");
+    const broker = context.var.access.broker(), { groups, partitions } = broker;
+    const commits = [];
+    for (const [index, offset] of new Map(offsets.map((each) => [each.partition, each.offset]))) {
+      const partition = await partitions.onlyOf(partitionIn(topic, index));
+      // This throws for an unknown partition. The coordinator would commit the others.
+      if (!partitions.isKnown(partition)) await broker.firstOffset(partition);
+      commits.push({ partition, offset, topicId, leaderEpoch: -1, metadata: "", isKept: true });
+    }
+    await groups.coordinator(); // The first commit of a cluster creates the internal topic.
+    const errors = await groups.commit(context.req.valid("param").group, NOBODY, commits);
+    for (const error of errors) if (error !== null) throw error;
+    return context.body(null, 204);
+  });
+  return app;
+}

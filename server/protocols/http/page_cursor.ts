@@ -1,0 +1,113 @@
+/**
+ * Where a reader is in a topic, as a text: `0:17,1:5@id` is before offset 17 of partition 0 and offset 5 of partition 1, in
+ * the topic with this id. Clients pass it back to read on. If the topic has more partitions by then, they are read, too.
+ *
+ * `00:17@id` is in a topic that had one partition, and `0:17@id` is that of a reader who wants no other one.
+ *
+ * @module
+ */
+
+import type { Broker, TopicDescription } from "../../broker/mod.ts";
+import { TopicRecreatedError } from "../../common/mod.ts";
+import { partitionName } from "../../metadata/mod.ts";
+import type { Places } from "./merged_reader.ts";
+import { timeMsOf } from "./message_json.ts";
+import { HttpError } from "./problems.ts";
+
+/** Partitions that are read together. Each page reads all of them, and each place names all of them. */
+const TOGETHER_MAX = 100;
+
+/** What a reader reads of a topic. */
+export interface Selection {
+  /** Where it is. */
+  readonly places: Places;
+  /** Whether it reads all partitions, also those that the topic gets later. */
+  readonly isWhole: boolean;
+}
+
+/** Returns the text of places. */
+export function formatPageCursor({ isWhole, places }: Selection, topicId: string): string {
+  const mark = isWhole && places.size === 1 ? "0" : "";
+  const list = [...places].map(([partition, offset]) => `${partition}:${offset}`).join();
+  return `${mark}${list}@${topicId}`;
+}
+
+/** The inverse of {@link formatPageCursor}. @throws {HttpError | TopicRecreatedError} */
+export function parsePageCursor(text: string, topic: TopicDescription): Selection {
+  const [, list, topicId] = /^(\d{1,5}:\d{1,16}(?:,\d{1,5}:\d{1,16})*)@([\da-f-]+)$/.exec(text) ??
+    [];
+  const places: Places = new Map(
+    (list ?? "").split(",").map((place) => place.split(":").map(Number) as [number, number]),
+  );
+  const isKnown = [...places].every(([partition, offset]) =>
+    topic.partitions[partition] !== undefined && Number.isSafeInteger(offset)
+  );
+  if (list === undefined || !isKnown || places.size > TOGETHER_MAX) {
+    throw new HttpError(400, "invalidRequest", `${text} is no place in ${topic.name}`);
+  }
+  if (topicId !== topic.topicId) throw new TopicRecreatedError(topic.name);
+  const isWhole = places.size > 1 || text.startsWith("00:");
+  if (isWhole) {
+    for (const partition of partitionsOf(topic, undefined)) {
+      // All of its messages are new.
+      if (!places.has(partition)) places.set(partition, 0);
+    }
+  }
+  return { places, isWhole };
+}
+
+/** Returns the partitions to read. @throws {HttpError} */
+export function partitionsOf(topic: TopicDescription, partition: number | undefined): number[] {
+  const all = topic.partitions.map(({ index }) => index);
+  if (partition !== undefined) {
+    if (all.includes(partition)) return [partition];
+    const detail = `${topic.name} has no partition ${partition}: it has ${all.length}, from 0 on`;
+    throw new HttpError(404, "unknownTopic", detail);
+  }
+  if (all.length <= TOGETHER_MAX) return all;
+  throw new HttpError(
+    400,
+    "partitionNeeded",
+    `${topic.name} has ${all.length} partitions, and ${TOGETHER_MAX} are the most that can be read ` +
+      `together: name one with \`partition\``,
+  );
+}
+
+/** The places behind the last messages that are decided. */
+export function endsOf(
+  broker: Broker,
+  topic: TopicDescription,
+  partitions: readonly number[],
+): Promise<Places> {
+  return pagePositionsBy(partitions, async (partition) => {
+    return (await broker.offsets(partitionName(topic.name, partition), topic.topicId)).stable;
+  });
+}
+
+/** The places of the first messages at or after a time. @throws {HttpError} */
+export function pagePositionsAt(
+  broker: Broker,
+  topic: TopicDescription,
+  { partitions, time }: { partitions: readonly number[]; time: string },
+): Promise<Places> {
+  const timeMs = timeMsOf(time);
+  if (Number.isNaN(timeMs)) {
+    const detail = `time=${time} is no time: use one such as 2026-12-20T22:50:23Z`;
+    throw new HttpError(400, "invalidRequest", detail);
+  }
+  return pagePositionsBy(partitions, async (partition) => {
+    const name = partitionName(topic.name, partition);
+    const found = await broker.offsetAt(name, timeMs);
+    return found?.offset ?? (await broker.offsets(name, topic.topicId)).stable;
+  });
+}
+
+async function pagePositionsBy(
+  partitions: readonly number[],
+  placeOf: (partition: number) => Promise<number>,
+): Promise<Places> {
+  const places = await Promise.all(
+    partitions.map(async (partition) => [partition, await placeOf(partition)] as const),
+  );
+  return new Map(places);
+}

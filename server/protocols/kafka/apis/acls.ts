@@ -1,0 +1,302 @@
+/**
+ * Rights, as Kafka's clients and tools describe them: "access control lists" (ACLs).
+ *
+ * | Kafka | here |
+ * | --- | --- |
+ * | a literal name, a prefix, or the literal name `*` | a name, a prefix, or the prefix "" |
+ * | operation `All` | all operations |
+ * | `User:alice` | the user alice |
+ * | `IdempotentWrite` on the cluster | `write` on the cluster. It allows nothing more: who may write may be idempotent |
+ * | `User:*`, `User:ANONYMOUS` | everybody, also without a login (`ANONYMOUS`) |
+ * | `Deny`, and hosts other than `*` | refused: rights only allow, and hold everywhere |
+ *
+ * @module
+ */
+
+import { type Operation, type Resource, resourceText, type AclBinding } from "../../../common/mod.ts";
+import { ANONYMOUS, OPERATIONS } from "../../../metadata/mod.ts";
+import type { Broker } from "../../../broker/mod.ts";
+import type { Decoded, Encodable } from "../codec/mod.ts";
+import {
+  api,
+  type Call,
+  KafkaError,
+  NO_ERROR,
+  OPERATIONS_UNKNOWN,
+  outcomeOf,
+  RESULT,
+} from "./api.ts";
+import { isInternalTopic } from "./names.ts";
+
+/** Kafka's numbers. A filter with `any` leaves that field open. */
+const ANY = 1;
+const RESOURCE = { topic: 2, group: 3, cluster: 4, transaction: 5 } as const;
+const PATTERN = { any: ANY, match: 2, literal: 3, prefixed: 4 } as const;
+const ALL_OPERATIONS = 2;
+const OPERATION: Readonly<Record<Operation, number>> = {
+  read: 3,
+  write: 4,
+  create: 5,
+  delete: 6,
+  alter: 7,
+  describe: 8,
+};
+const CLUSTER_ACTION = 9;
+const DESCRIBE_CONFIGS = 10;
+const ALTER_CONFIGS = 11;
+const CONFIG_OPERATIONS: readonly number[] = [DESCRIBE_CONFIGS, ALTER_CONFIGS];
+const IDEMPOTENT_WRITE = 12;
+const PERMISSION = { any: ANY, deny: 2, allow: 3 } as const;
+
+/** Kafka's name for the cluster, as a resource. */
+const CLUSTER = "kafka-cluster";
+/** As a resource's name: all of them. As a host: every one. */
+const WILDCARD = "*";
+const USER_PREFIX = "User:";
+
+/** Kafka's names for everybody, and for who hasn't logged in. Here the second is the first. */
+const EVERYBODY: readonly string[] = [WILDCARD, "ANONYMOUS"];
+
+const ENTRY = {
+  principal: "string",
+  host: "string",
+  operation: "int8",
+  permissionType: "int8",
+} as const;
+const CREATION = {
+  resourceType: "int8",
+  resourceName: "string",
+  resourcePatternType: { type: "int8", default: PATTERN.literal },
+  ...ENTRY,
+} as const;
+const FILTER = {
+  resourceTypeFilter: "int8",
+  resourceNameFilter: { type: "string", nullable: 0 },
+  patternTypeFilter: { type: "int8", default: PATTERN.literal },
+  principalFilter: { type: "string", nullable: 0 },
+  hostFilter: { type: "string", nullable: 0 },
+  operation: "int8",
+  permissionType: "int8",
+} as const;
+const FOUND = {
+  resourceType: "int8",
+  resourceName: "string",
+  patternType: { type: "int8", default: PATTERN.literal },
+} as const;
+
+/** One ACL, and the rights that it stands for. */
+interface Acl extends Encodable<typeof ENTRY>, Required<Encodable<typeof FOUND>> {
+  readonly user: string;
+  readonly rights: readonly AclBinding[];
+}
+
+/** Grants rights. All versions have the same fields. */
+export const createAcls = api({
+  key: 30,
+  versions: [1, 3],
+  flexible: 2,
+  request: { creations: [CREATION] },
+  response: { throttleTimeMs: { type: "int32", default: 0 }, results: [RESULT] },
+}, async ({ creations }, { broker: { users } }) => {
+  const results = [];
+  // One after the other: each change of a user replaces all of its rights in metadata.
+  for (const creation of creations) {
+    const grant = () => {
+      const add = grantedAclsOf(creation);
+      return users.alterAcls(userOf(creation.principal), { add });
+    };
+    results.push(await outcomeOf(grant));
+  }
+  return { results };
+});
+
+/** Lists rights. All versions have the same fields. */
+export const describeAcls = api({
+  key: 29,
+  versions: [1, 3],
+  flexible: 2,
+  request: FILTER,
+  response: {
+    throttleTimeMs: { type: "int32", default: 0 },
+    ...RESULT,
+    resources: [{ ...FOUND, acls: [ENTRY] }],
+  },
+}, (filter, { broker }) =>
+  outcomeOf(async () => {
+    const byResource = Map.groupBy(
+      await aclsOf(broker, filter),
+      ({ patternType, resourceName, resourceType }) =>
+        `${resourceType} ${patternType} ${resourceName}`,
+    );
+    return { resources: Array.from(byResource.values(), (acls) => ({ ...acls[0]!, acls })) };
+  }));
+
+/** Revokes rights. All versions have the same fields. */
+export const deleteAcls = api({
+  key: 31,
+  versions: [1, 3],
+  flexible: 2,
+  request: { filters: [FILTER] },
+  response: {
+    throttleTimeMs: { type: "int32", default: 0 },
+    filterResults: [{ ...RESULT, matchingAcls: [{ ...RESULT, ...FOUND, ...ENTRY }] }],
+  },
+}, async ({ filters }, { broker }) => {
+  const filterResults = [];
+  for (const filter of filters) {
+    const remove = async () => {
+      const found = await aclsOf(broker, filter);
+      for (const [user, acls] of Map.groupBy(found, ({ user }) => user)) {
+        await broker.users.alterAcls(user, { remove: acls.flatMap(({ rights }) => rights) });
+      }
+      return { matchingAcls: found.map((acl) => ({ ...NO_ERROR, ...acl })) };
+    };
+    filterResults.push(await outcomeOf(remove));
+  }
+  return { filterResults };
+});
+
+/** The rights that an ACL grants. */
+function grantedAclsOf(creation: Decoded<typeof CREATION>): readonly AclBinding[] {
+  const { host, operation: code, resourceType } = creation;
+  if (creation.permissionType !== PERMISSION.allow) {
+    throw refusal("there are no rules that deny: grant only what a user may do");
+  }
+  if (host !== WILDCARD) {
+    throw refusal(`rights hold for every host: leave out "${host}", and use a firewall`);
+  }
+  const resource = keyOf(RESOURCE, resourceType);
+  if (resource === null) {
+    throw refusal("rights are for topics, groups, transactional ids and the cluster");
+  }
+  if (CONFIG_OPERATIONS.includes(code)) {
+    throw refusal("settings have no rights of their own: Describe shows them, Alter changes them");
+  }
+  const isIdempotentWrite = resource === "cluster" && code === IDEMPOTENT_WRITE;
+  const operation = isIdempotentWrite ? "write" : keyOf(OPERATION, code);
+  if (operation === null && code !== ALL_OPERATIONS) {
+    throw refusal("the operations are Read, Write, Create, Delete, Alter, Describe and All");
+  }
+  const pattern = patternFor(resource, creation);
+  return (operation === null ? OPERATIONS : [operation])
+    .map((operation) => ({ operation, resource, ...pattern }));
+}
+
+function patternFor(
+  resource: Resource,
+  { resourceName: name, resourcePatternType: type }: Decoded<typeof CREATION>,
+): Pick<AclBinding, "isPrefix" | "name"> {
+  if (resource === "cluster") {
+    if (name !== CLUSTER) throw refusal(`the cluster is called ${CLUSTER}`);
+    return { name: "", isPrefix: false };
+  }
+  if (type === PATTERN.prefixed) return { name, isPrefix: true };
+  if (type !== PATTERN.literal) throw refusal("a name is a literal or a prefix");
+  return name === WILDCARD ? { name: "", isPrefix: true } : { name, isPrefix: false };
+}
+
+function userOf(principal: string): string {
+  if (!principal.startsWith(USER_PREFIX)) {
+    throw refusal(`a principal is ${USER_PREFIX} and a name, not "${principal}"`);
+  }
+  const name = principal.slice(USER_PREFIX.length);
+  return EVERYBODY.includes(name) ? ANONYMOUS : name;
+}
+
+/** The ACLs of the cluster that the filter finds. Who has all operations on something has one ACL for them. */
+async function aclsOf(broker: Broker, filter: Decoded<typeof FILTER>): Promise<Acl[]> {
+  const users = await broker.users.list();
+  const all = users.flatMap(({ name: user, rights }) => {
+    const principal = USER_PREFIX + (user === ANONYMOUS ? WILDCARD : user);
+    const entry = { user, principal, host: WILDCARD, permissionType: PERMISSION.allow };
+    return [...Map.groupBy(rights, resourceText).values()].flatMap((rights): Acl[] => {
+      const place = { ...entry, ...resourceOf(rights[0]!) };
+      if (rights.length === OPERATIONS.length) {
+        return [{ ...place, operation: ALL_OPERATIONS, rights }];
+      }
+      return rights.map((right) => (
+        { ...place, operation: operationOf(right), rights: [right] }
+      ));
+    });
+  });
+  return all.filter((acl) => isFound(acl, filter));
+}
+
+function operationOf({ operation, resource }: AclBinding): number {
+  if (resource === "cluster" && operation === "write") return IDEMPOTENT_WRITE;
+  return OPERATION[operation];
+}
+
+function resourceOf(
+  { isPrefix, name, resource }: AclBinding,
+): Pick<Acl, "patternType" | "resourceName" | "resourceType"> {
+  const resourceType = RESOURCE[resource];
+  const patternType = isPrefix && name !== "" ? PATTERN.prefixed : PATTERN.literal;
+  if (resource === "cluster") return { resourceType, resourceName: CLUSTER, patternType };
+  return { resourceType, resourceName: name === "" ? WILDCARD : name, patternType };
+}
+
+function isFound(acl: Acl, filter: Decoded<typeof FILTER>): boolean {
+  const { hostFilter, operation, permissionType, principalFilter, resourceTypeFilter } = filter;
+  return [ANY, acl.resourceType].includes(resourceTypeFilter) &&
+    [ANY, acl.operation].includes(operation) &&
+    [ANY, PERMISSION.allow].includes(permissionType) &&
+    (hostFilter === null || hostFilter === WILDCARD) &&
+    (principalFilter === null || userOf(principalFilter) === acl.user) &&
+    isPatternFound(acl, filter);
+}
+
+function isPatternFound(
+  { patternType, resourceName }: Acl,
+  { patternTypeFilter, resourceNameFilter: wanted }: Decoded<typeof FILTER>,
+): boolean {
+  if (patternTypeFilter === PATTERN.match && wanted !== null) {
+    return patternType === PATTERN.prefixed
+      ? wanted.startsWith(resourceName)
+      : [WILDCARD, wanted].includes(resourceName);
+  }
+  const isAnyPattern = [PATTERN.any, PATTERN.match].some((any) => any === patternTypeFilter);
+  return (isAnyPattern || patternTypeFilter === patternType) &&
+    (wanted === null || wanted === resourceName);
+}
+
+function keyOf<K extends string>(codes: Readonly<Record<K, number>>, code: number): K | null {
+  return (Object.keys(codes) as K[]).find((key) => codes[key] === code) ?? null;
+}
+
+function refusal(message: string): KafkaError {
+  return new KafkaError("INVALID_REQUEST", message);
+}
+
+/** The operations that Kafka has for each resource, with the right that they take here. */
+const NEEDED: Readonly<Record<"cluster" | "group" | "topic", readonly [number, Operation][]>> = {
+  topic: OPERATIONS.map((operation) => [OPERATION[operation], operation]),
+  group: [[OPERATION.read, "read"], [OPERATION.delete, "delete"], [OPERATION.describe, "describe"]],
+  cluster: [
+    [OPERATION.create, "create"],
+    [OPERATION.alter, "alter"],
+    [OPERATION.describe, "describe"],
+    [CLUSTER_ACTION, "alter"],
+    [IDEMPOTENT_WRITE, "describe"],
+  ],
+};
+
+/** The field `authorizedOperations`: a bit for each operation that the client may do, if it has asked for that. */
+export function authorizedOperations(
+  { may }: Call,
+  { isAsked, name = "", resource }: {
+    isAsked: boolean;
+    resource: keyof typeof NEEDED;
+    name?: string;
+  },
+): number {
+  if (!isAsked) return OPERATIONS_UNKNOWN;
+  if (!may("describe", resource, name)) return 0;
+  const isReadOnly = resource === "topic" && isInternalTopic(name);
+  const can = (operation: Operation) =>
+    (!isReadOnly || operation === "read" || operation === "describe") &&
+    may(operation, resource, name);
+  const ofSettings = 1 << DESCRIBE_CONFIGS | (can("alter") ? 1 << ALTER_CONFIGS : 0);
+  return NEEDED[resource].filter(([, operation]) => can(operation))
+    .reduce((bits, [number]) => bits | 1 << number, ofSettings);
+}

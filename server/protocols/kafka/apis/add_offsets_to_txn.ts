@@ -1,0 +1,32 @@
+/**
+ * AddOffsetsToTxn: a producer of the old protocol says that its transaction will commit offsets of a group.
+ *
+ * @module
+ */
+
+import { api, transactionCodeOf } from "./api.ts";
+
+/** Version 2: PRODUCER_FENCED. 4: TRANSACTION_ABORTABLE. */
+export const addOffsetsToTxn = api({
+  key: 25,
+  versions: [0, 4],
+  flexible: 3,
+  isNeverDelayed: true,
+  request: {
+    transactionalId: "string",
+    producerId: "id64",
+    producerEpoch: "int16",
+    groupId: "string",
+  },
+  response: { throttleTimeMs: { type: "int32", default: 0 }, errorCode: "int16" },
+}, async ({ groupId, producerEpoch: epoch, producerId, transactionalId }, { broker, version }) => {
+  let error: unknown = null;
+  try {
+    // Groups have the same coordinator, so it needn't remember which one it is. But the transaction begins.
+    const producer = { transactionalId, producerId, epoch };
+    await broker.transactions.addOffsets(producer, { groupId, member: null, offsets: [] });
+  } catch (reason) {
+    error = reason;
+  }
+  return { errorCode: transactionCodeOf(error, { supportsProducerFenced: version >= 2 }) };
+});

@@ -1,0 +1,143 @@
+/**
+ * AlterConfigs and IncrementalAlterConfigs: change the settings of topics, nodes and groups.
+ *
+ * @module
+ */
+
+import { SETTABLE_NODE_SETTINGS } from "../../../broker/mod.ts";
+import {
+  type DescribedSetting,
+  parseSettings,
+  type Setting,
+  UnknownTopicError,
+} from "../../../common/mod.ts";
+import { TOPIC_SETTINGS } from "../../../metadata/mod.ts";
+import { GROUP_SETTINGS } from "../../../features/queues/mod.ts";
+import type { Decoded } from "../codec/mod.ts";
+import { api, askAll, type Call, KafkaError, outcomeOf, RESULT } from "./api.ts";
+import { nodeOf, RESOURCE, unknownResource } from "./describe_configs.ts";
+
+/** Kafka's numbers for changes of a setting. The last two are for lists: they add or take out words. */
+const OPERATION = { set: 0, delete: 1, append: 2, subtract: 3 } as const;
+
+/** What reassignment tools set to throttle a move. They may delete these settings, as `--verify` does. */
+const THROTTLE = /^((leader|follower)\.replication\.throttled\.|replica\.alter\.log\.dirs\.io\.)/;
+
+const CONFIG_CHANGE = {
+  name: "string",
+  configOperation: "int8",
+  value: { type: "string", nullable: 0 },
+} as const;
+type ConfigChange = Decoded<typeof CONFIG_CHANGE>;
+
+const RESPONSE = {
+  throttleTimeMs: { type: "int32", default: 0 },
+  responses: [{
+    ...RESULT,
+    resourceType: "int8",
+    resourceName: "string",
+  }],
+} as const;
+
+/** Replaces all settings: those that aren't given get their defaults. All versions have the same fields. */
+export const alterConfigs = api({
+  key: 33,
+  versions: [0, 2],
+  flexible: 2,
+  request: {
+    resources: [{
+      resourceType: "int8",
+      resourceName: "string",
+      configs: [{ name: "string", value: { type: "string", nullable: 0 } }],
+    }],
+    validateOnly: "bool",
+  },
+  response: RESPONSE,
+}, async ({ resources, validateOnly }, call) => {
+  const all = resources.map(({ configs, ...resource }) => {
+    const values = new Map(configs.map(({ name, value }) => [name, value]));
+    const table = resource.resourceType === RESOURCE.group
+      ? GROUP_SETTINGS
+      : resource.resourceType === RESOURCE.broker
+      ? SETTABLE_NODE_SETTINGS
+      : TOPIC_SETTINGS;
+    for (const { name } of Object.values<Setting>(table)) {
+      values.set(name, values.get(name) ?? null);
+    }
+    const changes = Array.from(values, ([name, value]) => (
+      { name, value, configOperation: OPERATION.set }
+    ));
+    return { ...resource, configs: changes };
+  });
+  return { responses: await changeAll(all, validateOnly, call) };
+});
+
+/** Changes single settings. All versions have the same fields. */
+export const incrementalAlterConfigs = api({
+  key: 44,
+  versions: [0, 1],
+  flexible: 1,
+  request: {
+    resources: [{ resourceType: "int8", resourceName: "string", configs: [CONFIG_CHANGE] }],
+    validateOnly: "bool",
+  },
+  response: RESPONSE,
+}, async ({ resources, validateOnly }, call) => (
+  { responses: await changeAll(resources, validateOnly, call) }
+));
+
+interface Resource {
+  readonly resourceType: number;
+  readonly resourceName: string;
+  readonly configs: readonly ConfigChange[];
+}
+
+function changeAll(
+  resources: readonly Resource[],
+  validateOnly: boolean,
+  { broker, budgets }: Call,
+) {
+  return askAll(resources, budgets.turns, async ({ configs, resourceName, resourceType }) => {
+    const changesTo = (present: readonly DescribedSetting[]) =>
+      configs.map((change) => [change.name, changedValue(change, present)] as const);
+    const outcome = await outcomeOf(async () => {
+      if (resourceType === RESOURCE.broker) {
+        const node = nodeOf(resourceName);
+        const changes = Object.fromEntries(changesTo(await broker.nodeSettings(node)));
+        return await broker.changeNodeSettings(node, changes, { validateOnly });
+      }
+      if (resourceType === RESOURCE.group) {
+        const changes = parseSettings(GROUP_SETTINGS, changesTo([]));
+        return validateOnly ? undefined : await broker.queues.configure(resourceName, changes);
+      }
+      if (resourceType !== RESOURCE.topic) throw unknownResource(resourceType);
+      const topic = await broker.describeTopic(resourceName);
+      if (topic === null) throw new UnknownTopicError(resourceName);
+      const changes = parseSettings(TOPIC_SETTINGS, changesTo(broker.settingValues(topic)));
+      await broker.changeSettings(resourceName, changes, { validateOnly });
+    });
+    return { resourceName, resourceType, ...outcome };
+  });
+}
+
+/** The value after a change. `null`: the default. */
+function changedValue(
+  { configOperation, name, value }: ConfigChange,
+  settings: readonly DescribedSetting[],
+): string | null {
+  if (configOperation === OPERATION.delete || value === null) return null;
+  if (THROTTLE.test(name)) {
+    throw new KafkaError(
+      "INVALID_CONFIG",
+      `${name} is not supported: the cluster throttles its own copies. Reassign without a throttle`,
+    );
+  }
+  if (configOperation === OPERATION.set) return value;
+  const present = settings.find(({ setting }) => setting.name === name);
+  if (present?.setting.type.name !== "list") {
+    throw new KafkaError("INVALID_CONFIG", "only lists can be appended to and subtracted from");
+  }
+  const words = value.split(",");
+  const others = present.synonyms[0]!.value.split(",").filter((word) => !words.includes(word));
+  return [...others, ...configOperation === OPERATION.append ? words : []].join() || null;
+}

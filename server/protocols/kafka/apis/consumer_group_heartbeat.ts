@@ -1,0 +1,67 @@
+/**
+ * ConsumerGroupHeartbeat (KIP-848): a member joins, leaves, or says that it is there. The coordinator assigns the
+ * partitions: the answer says what the member may consume.
+ *
+ * @module
+ */
+
+import { parsePartitionId, type PartitionId, partitionId } from "../../../features/groups/mod.ts";
+import { api, outcomeOf } from "./api.ts";
+
+const TOPIC_PARTITIONS = [{ topicId: "uuid", partitions: ["int32"] }] as const;
+
+/** Version 1: topics by a pattern. */
+export const consumerGroupHeartbeat = api({
+  key: 68,
+  versions: [0, 1],
+  flexible: 0,
+  isNeverDelayed: true,
+  request: {
+    groupId: "string",
+    memberId: "string",
+    memberEpoch: "int32",
+    instanceId: { type: "string", nullable: 0, default: null },
+    rackId: { type: "string", nullable: 0, default: null },
+    rebalanceTimeoutMs: { type: "int32", default: -1 },
+    subscribedTopicNames: { type: ["string"], nullable: 0, default: null },
+    subscribedTopicRegex: { type: "string", since: 1, nullable: 1, default: null },
+    serverAssignor: { type: "string", nullable: 0, default: null },
+    topicPartitions: { type: TOPIC_PARTITIONS, nullable: 0, default: null },
+  },
+  response: {
+    throttleTimeMs: { type: "int32", default: 0 },
+    errorCode: "int16",
+    errorMessage: { type: "string", nullable: 0, default: null },
+    memberId: { type: "string", nullable: 0, default: null },
+    memberEpoch: { type: "int32", default: 0 },
+    heartbeatIntervalMs: { type: "int32", default: 0 },
+    assignment: { type: { topicPartitions: TOPIC_PARTITIONS }, nullable: 0, default: null },
+  },
+}, (request, { broker, client }) =>
+  outcomeOf(async () => {
+    const { groupId, memberEpoch: epoch, rebalanceTimeoutMs, topicPartitions } = request;
+    const answer = await broker.groups.consumerHeartbeat(groupId, {
+      memberId: request.memberId,
+      instanceId: request.instanceId,
+      clientId: client.id,
+      clientHost: client.host,
+      epoch,
+      rebalanceTimeoutMs: rebalanceTimeoutMs < 0 ? null : rebalanceTimeoutMs,
+      topics: request.subscribedTopicNames,
+      pattern: request.subscribedTopicRegex,
+      assignor: request.serverAssignor,
+      owned: topicPartitions?.flatMap(({ partitions, topicId }) =>
+        partitions.map((index) => partitionId(topicId, index))
+      ) ?? null,
+    });
+    const { epoch: memberEpoch, heartbeatMs: heartbeatIntervalMs, memberId, partitions } = answer;
+    const assignment = partitions && { topicPartitions: byTopicId(partitions) };
+    return { memberId, memberEpoch, heartbeatIntervalMs, assignment };
+  }, "group"));
+
+function byTopicId(partitions: readonly PartitionId[]) {
+  const byId = Map.groupBy(partitions.map(parsePartitionId), ({ topicId }) => topicId);
+  return Array.from(byId, ([topicId, each]) => (
+    { topicId, partitions: each.map(({ index }) => index) }
+  ));
+}

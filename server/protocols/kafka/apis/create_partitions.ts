@@ -1,0 +1,56 @@
+/**
+ * CreatePartitions: gives topics more partitions.
+ *
+ * @module
+ */
+
+import type { Assignments } from "../../../metadata/mod.ts";
+import { api, askAll, type Call, outcomeOf } from "./api.ts";
+import { mustBeAssignable, invalidAssignmentError } from "./create_topics.ts";
+
+/** All versions have the same fields. */
+export const createPartitions = api({
+  key: 37,
+  versions: [0, 3],
+  flexible: 2,
+  request: {
+    topics: [{
+      name: "string",
+      count: "int32",
+      assignments: { type: [{ brokerIds: ["int32"] }], nullable: 0 },
+    }],
+    timeoutMs: "int32",
+    validateOnly: "bool",
+  },
+  response: {
+    throttleTimeMs: { type: "int32", default: 0 },
+    results: [{
+      name: "string",
+      errorCode: "int16",
+      errorMessage: { type: "string", nullable: 0, default: null },
+    }],
+  },
+}, async ({ topics, validateOnly }, call) => ({
+  results: await askAll(topics, call.budgets.turns, async ({ assignments, count, name }) => ({
+    name,
+    ...await outcomeOf(async () => {
+      const assigned = assignments?.length ? assignments.map((each) => each.brokerIds) : undefined;
+      if (assigned !== undefined) await mustFit(assigned, { name, count, call });
+      await call.broker.addPartitions(name, count, { assigned, validateOnly });
+    }),
+  })),
+}));
+
+async function mustFit(
+  assigned: Assignments,
+  { call, count, name }: { name: string; count: number; call: Call },
+): Promise<void> {
+  const topic = await call.broker.describeTopic(name);
+  // The broker says what is wrong then.
+  if (topic === null || count <= topic.partitions.length) return;
+  const added = count - topic.partitions.length;
+  if (assigned.length !== added) {
+    throw invalidAssignmentError(`it has ${assigned.length} partitions, and ${added} are added`);
+  }
+  mustBeAssignable(assigned, { replicas: topic.replicationFactor, call });
+}

@@ -1,0 +1,125 @@
+/**
+ * CreateTopics: creates topics, or only says whether it could.
+ *
+ * @module
+ */
+
+import type { TopicDescription } from "../../../broker/mod.ts";
+import { parseSettings } from "../../../common/mod.ts";
+import { type Assignments, TOPIC_SETTINGS } from "../../../metadata/mod.ts";
+import type { Decoded } from "../codec/mod.ts";
+import { api, askAll, type Call, KafkaError, optional, outcomeOf, RESULT } from "./api.ts";
+import { isKafkaTopicName } from "./names.ts";
+import { configEntryOf, topicConfigs } from "./describe_configs.ts";
+
+/** A number of partitions or replicas that means the default. */
+const DEFAULT = -1;
+
+const NEW_TOPIC = {
+  name: "string",
+  numPartitions: "int32",
+  replicationFactor: "int16",
+  assignments: [{ partitionIndex: "int32", brokerIds: ["int32"] }],
+  configs: [{ name: "string", value: { type: "string", nullable: 0 } }],
+} as const;
+
+/** Version 4: partitions and replicas may be left to the cluster. 5: the answer has the settings. 7: and the topic's id. */
+export const createTopics = api({
+  key: 19,
+  versions: [2, 7],
+  flexible: 5,
+  request: {
+    topics: [NEW_TOPIC],
+    timeoutMs: { type: "int32", default: 60000 },
+    validateOnly: { type: "bool", default: false },
+  },
+  response: {
+    throttleTimeMs: { type: "int32", default: 0 },
+    topics: [{
+      name: "string",
+      topicId: { type: "uuid", since: 7 },
+      ...RESULT,
+      numPartitions: { type: "int32", since: 5, default: -1 },
+      replicationFactor: { type: "int16", since: 5, default: -1 },
+      configs: optional([{
+        name: "string",
+        value: { type: "string", nullable: 5 },
+        readOnly: "bool",
+        configSource: { type: "int8", default: -1 },
+        isSensitive: "bool",
+      }], { since: 5, nullable: 5 }),
+    }],
+  },
+}, async ({ topics, validateOnly }, call) => {
+  const byName = Map.groupBy(topics, ({ name }) => name);
+  const results = await askAll([...byName], call.budgets.turns, async ([name, [topic, other]]) => ({
+    name,
+    ...await outcomeOf(async () => {
+      if (other !== undefined) {
+        throw new KafkaError("INVALID_REQUEST", `the request names topic ${name} twice`);
+      }
+      const made = await create(topic!, { validateOnly, call });
+      return {
+        topicId: made.topicId,
+        numPartitions: made.partitions.length,
+        replicationFactor: made.replicationFactor,
+        configs: topicConfigs(call.broker, made).map(configEntryOf),
+      };
+    }),
+  }));
+  return { topics: results };
+});
+
+async function create(
+  { assignments, configs, name, numPartitions, replicationFactor }: Decoded<typeof NEW_TOPIC>,
+  { validateOnly, call }: { validateOnly: boolean; call: Call },
+): Promise<TopicDescription> {
+  if (!isKafkaTopicName(name)) {
+    throw new KafkaError(
+      "INVALID_TOPIC_EXCEPTION",
+      `a topic's name is 1 to 249 of letters, digits, ".", "_" and "-", and not "${name}"`,
+    );
+  }
+  const assigned = assignments.length > 0 ? inOrder(assignments) : undefined;
+  const replicas = assigned?.[0]?.length ?? replicationFactor;
+  const partitions = assigned?.length ?? numPartitions;
+  if (assigned !== undefined) mustBeAssignable(assigned, { replicas, call });
+  const settings = parseSettings(TOPIC_SETTINGS, configs.map(({ name, value }) => [name, value]));
+  const spec = {
+    ...assigned && { assigned },
+    partitions: partitions === DEFAULT ? null : partitions,
+    settings: replicas === DEFAULT
+      ? settings
+      : { ...settings, "replication.factor": `${replicas}` },
+  };
+  return await call.broker.createTopic(name, spec, { validateOnly });
+}
+
+function inOrder(assignments: Decoded<typeof NEW_TOPIC>["assignments"]): Assignments {
+  const sorted = assignments.toSorted((a, b) => a.partitionIndex - b.partitionIndex);
+  return sorted.map(({ brokerIds, partitionIndex }, index) => {
+    if (partitionIndex === index) return brokerIds;
+    throw invalidAssignmentError(`it must name the partitions 0 to ${sorted.length - 1}, each once`);
+  });
+}
+
+/** @throws {KafkaError} unless each partition has so many different nodes, which all run. */
+export function mustBeAssignable(
+  assigned: Assignments,
+  { call: { broker, listener }, replicas }: { replicas: number; call: Call },
+): void {
+  const nodes = broker.describeCluster(listener).nodes.map(({ id }) => id);
+  for (const ids of assigned) {
+    const unknown = ids.find((id) => !nodes.includes(id));
+    if (unknown !== undefined) {
+      throw invalidAssignmentError(`it names node ${unknown}, and those that run are ${nodes.join(", ")}`);
+    }
+    if (ids.length > 0 && ids.length === replicas && new Set(ids).size === replicas) continue;
+    throw invalidAssignmentError(`each partition needs as many different nodes: ${replicas || 1}`);
+  }
+}
+
+/** The error for an assignment of partitions to nodes. */
+export function invalidAssignmentError(why: string): KafkaError {
+  return new KafkaError("INVALID_REPLICA_ASSIGNMENT", `the assignment is impossible: ${why}`);
+}

@@ -1,0 +1,39 @@
+/**
+ * DeleteGroups: deletes groups without members.
+ *
+ * @module
+ */
+
+import type { Broker } from "../../../broker/mod.ts";
+import { GroupError } from "../../../features/groups/mod.ts";
+import { api, askAll, outcomeOf } from "./api.ts";
+
+/** All versions have the same fields. */
+export const deleteGroups = api({
+  key: 42,
+  versions: [0, 2],
+  flexible: 2,
+  request: { groupsNames: ["string"] },
+  response: {
+    throttleTimeMs: { type: "int32", default: 0 },
+    results: [{ groupId: "string", errorCode: "int16" }],
+  },
+}, async ({ groupsNames }, { broker, budgets }) => ({
+  results: await askAll(groupsNames, budgets.turns, async (groupId) => (
+    { groupId, ...await outcomeOf(() => deleteOne(broker, groupId), "group") }
+  )),
+}));
+
+/** What is left of a share group without members is the queues of its name. */
+async function deleteOne(broker: Broker, queue: string): Promise<void> {
+  try {
+    await broker.deleteGroup(queue);
+  } catch (error) {
+    const isUnknown = error instanceof GroupError && error.problem === "unknownGroup";
+    const queues = isUnknown ? await broker.queues.list({ queue }) : [];
+    if (queues.length === 0) throw error;
+    for (const { topic } of queues) {
+      await broker.queues.delete({ queue, topic }, { withSettings: true, mayRejoin: true });
+    }
+  }
+}

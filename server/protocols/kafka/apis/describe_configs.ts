@@ -1,0 +1,129 @@
+/**
+ * DescribeConfigs: says what settings topics, nodes and groups have.
+ *
+ * @module
+ */
+
+import { ALL_NODES, type Broker, type TopicDescription } from "../../../broker/mod.ts";
+import { type DescribedSetting, describeSettings, UnknownTopicError } from "../../../common/mod.ts";
+import { TOPIC_SETTINGS } from "../../../metadata/mod.ts";
+import { GROUP_SETTINGS } from "../../../features/queues/mod.ts";
+import { api, askDistinct, type Call, KafkaError, outcomeOf, RESULT } from "./api.ts";
+import { findTopic } from "./names.ts";
+
+/** Kafka's numbers for what has settings. */
+export const RESOURCE = { topic: 2, broker: 4, group: 32 } as const;
+
+/** Kafka's numbers for the types of values. */
+const CONFIG_TYPE = { boolean: 1, string: 2, long: 5, double: 6, list: 7 } as const;
+/** Kafka's numbers for where a value comes from. */
+const CONFIG_SOURCE = { topic: 1, node: 2, cluster: 3, static: 4, default: 5, group: 8 } as const;
+
+/** Version 3: types and documentation. */
+export const describeConfigs = api({
+  key: 32,
+  versions: [1, 4],
+  flexible: 4,
+  request: {
+    resources: [{
+      resourceType: "int8",
+      resourceName: "string",
+      configurationKeys: { type: ["string"], nullable: 0 },
+    }],
+    includeSynonyms: { type: "bool", default: false },
+    includeDocumentation: { type: "bool", since: 3, default: false },
+  },
+  response: {
+    throttleTimeMs: { type: "int32", default: 0 },
+    results: [{
+      ...RESULT,
+      resourceType: "int8",
+      resourceName: "string",
+      configs: [{
+        name: "string",
+        value: { type: "string", nullable: 0 },
+        readOnly: "bool",
+        configSource: { type: "int8", default: -1 },
+        isSensitive: "bool",
+        synonyms: [{ name: "string", value: { type: "string", nullable: 0 }, source: "int8" }],
+        configType: { type: "int8", since: 3, default: 0 },
+        documentation: { type: "string", since: 3, nullable: 0 },
+      }],
+    }],
+  },
+}, async ({ includeDocumentation, includeSynonyms, resources }, call) => {
+  const results = await askDistinct(
+    resources,
+    call.budgets.turns,
+    ({ resourceName, resourceType }) => `${resourceType} ${resourceName}`,
+    async ({ configurationKeys: keys, ...resource }) => ({
+      ...resource,
+      ...await outcomeOf(async () => {
+        const configs = await configsOf(resource, call);
+        // Some clients ask for all settings with an empty list.
+        const wanted = keys === null || keys.length === 0
+          ? configs
+          : configs.filter(({ setting }) => keys.includes(setting.name));
+        return {
+          configs: wanted.map(({ setting, synonyms }) => ({
+            ...configEntryOf({ setting, synonyms }),
+            synonyms: (includeSynonyms ? synonyms : []).map(({ source, value }) => (
+              { name: setting.name, value, source: CONFIG_SOURCE[source] }
+            )),
+            configType: CONFIG_TYPE[setting.type.name],
+            documentation: includeDocumentation ? setting.description : null,
+          })),
+        };
+      }),
+    }),
+  );
+  return { results };
+});
+
+async function configsOf(
+  { resourceName: name, resourceType }: { resourceName: string; resourceType: number },
+  call: Call,
+): Promise<readonly DescribedSetting[]> {
+  if (resourceType === RESOURCE.broker) {
+    const settings = await call.broker.nodeSettings(nodeOf(name));
+    // Of all nodes only what was changed, as in Kafka: their static values may differ.
+    return settings.filter(({ synonyms }) => name !== "" || synonyms[0]!.source === "cluster");
+  }
+  if (resourceType === RESOURCE.group) {
+    return describeSettings(GROUP_SETTINGS, {
+      group: await call.broker.queues.explicitSettings(name),
+    });
+  }
+  if (resourceType !== RESOURCE.topic) throw unknownResource(resourceType);
+  const topic = await findTopic(call.broker, name);
+  if (topic === null) throw new UnknownTopicError(name);
+  return topicConfigs(call.broker, topic);
+}
+
+/** Describes a topic's settings. In Kafka the replication factor is no config, and tools would try to delete it. */
+export function topicConfigs(broker: Broker, topic: TopicDescription): DescribedSetting[] {
+  return broker.settingValues(topic).filter(({ setting }) =>
+    setting !== TOPIC_SETTINGS.replicationFactor
+  );
+}
+
+/** The error for other kinds of resources. */
+export function unknownResource(type: number): KafkaError {
+  return new KafkaError("INVALID_REQUEST", `resources of type ${type} have no settings here`);
+}
+
+/** The node that a resource's name means; without a name, all nodes. */
+export function nodeOf(name: string): number {
+  if (name === "") return ALL_NODES;
+  if (/^[1-9]\d{0,9}$/.test(name)) return Number(name);
+  throw new KafkaError("INVALID_REQUEST", `a node is named by its id, and not "${name}"`);
+}
+
+/** Returns the fields that DescribeConfigs and CreateTopics both have for a setting. */
+export function configEntryOf(
+  { setting, synonyms }: DescribedSetting,
+): { name: string; value: string; readOnly: boolean; configSource: number; isSensitive: boolean } {
+  const { source, value } = synonyms[0]!;
+  const configSource = CONFIG_SOURCE[source], readOnly = setting.isReadOnly === true;
+  return { name: setting.name, value, readOnly, configSource, isSensitive: false };
+}

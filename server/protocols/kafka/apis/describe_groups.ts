@@ -1,0 +1,97 @@
+/**
+ * DescribeGroups: groups with their members, if these share the partitions among themselves.
+ *
+ * @module
+ */
+
+import type { GroupState } from "../../../features/groups/mod.ts";
+import { authorizedOperations } from "./acls.ts";
+import {
+  api,
+  askDistinct,
+  type Call,
+  type ErrorFields,
+  OPERATIONS_UNKNOWN,
+  outcomeOf,
+} from "./api.ts";
+
+/** What Kafka calls the states. */
+export const GROUP_STATES: Readonly<Record<GroupState, string>> = {
+  empty: "Empty",
+  joining: "PreparingRebalance",
+  syncing: "CompletingRebalance",
+  stable: "Stable",
+  reconciling: "Reconciling",
+};
+
+/** Version 1: throttle time. 3: what the client may do. 4: static members. */
+export const describeGroups = api({
+  key: 15,
+  versions: [0, 5],
+  flexible: 5,
+  request: {
+    groups: ["string"],
+    includeAuthorizedOperations: { type: "bool", since: 3, default: false },
+  },
+  response: {
+    throttleTimeMs: { type: "int32", since: 1, default: 0 },
+    groups: [{
+      errorCode: "int16",
+      groupId: "string",
+      groupState: "string",
+      protocolType: "string",
+      protocolData: "string",
+      members: [{
+        memberId: "string",
+        groupInstanceId: { type: "string", since: 4, nullable: 4, default: null },
+        clientId: "string",
+        clientHost: "string",
+        memberMetadata: "bytes",
+        memberAssignment: "bytes",
+      }],
+      authorizedOperations: { type: "int32", since: 3, default: OPERATIONS_UNKNOWN },
+    }],
+  },
+}, ({ groups: groupIds, ...options }, call) => {
+  const request = { groupIds, ...options };
+  return describeEachGroup(request, call, async (groupId) => {
+    const group = await call.broker.describeGroup(groupId);
+    // ConsumerGroupDescribe describes the others.
+    if (group?.kind !== "classic") {
+      return { groupState: "Dead", protocolType: "", protocolData: "", members: [] };
+    }
+    const { members, protocol, protocolType, state } = group;
+    // During a rebalance they are outdated.
+    const present = <T>(value: T, nothing: T) => state === "stable" ? value : nothing;
+    return {
+      groupState: GROUP_STATES[state],
+      protocolType,
+      protocolData: present(protocol, ""),
+      members: members.map(({ assignment, id, instanceId, metadata, ...member }) => ({
+        ...member,
+        memberId: id,
+        groupInstanceId: instanceId,
+        memberMetadata: Uint8Array.fromBase64(present(metadata, "")),
+        memberAssignment: Uint8Array.fromBase64(present(assignment, "")),
+      })),
+    };
+  });
+});
+
+/** The fields that a described group has in all three protocols. */
+type GroupResult = ErrorFields & { groupId: string; authorizedOperations: number };
+
+/** The response to a request that describes groups. `describe` returns the other fields of a group, or throws its error. */
+export async function describeEachGroup<T extends object>(
+  request: { groupIds: readonly string[]; includeAuthorizedOperations: boolean },
+  call: Call,
+  describe: (groupId: string) => Promise<T>,
+): Promise<{ groups: (GroupResult & T)[] }> {
+  const { groupIds, includeAuthorizedOperations: isAsked } = request;
+  const groups = await askDistinct(groupIds, call.budgets.turns, String, async (name) => ({
+    groupId: name,
+    authorizedOperations: authorizedOperations(call, { isAsked, resource: "group", name }),
+    ...await outcomeOf(() => describe(name), "group"),
+  }));
+  return { groups };
+}

@@ -1,0 +1,59 @@
+/**
+ * DescribeTransactions: the state of transactional ids. Any node answers.
+ *
+ * @module
+ */
+
+import { parsePartitionName } from "../../../metadata/mod.ts";
+import type { TransactionState } from "../../../features/transactions/mod.ts";
+import { api, askAll, KafkaError, outcomeOf } from "./api.ts";
+
+/** Kafka's names of the states. */
+export const STATE_NAMES: Readonly<Record<TransactionState, string>> = {
+  empty: "Empty",
+  open: "Ongoing",
+  committing: "PrepareCommit",
+  aborting: "PrepareAbort",
+  committed: "CompleteCommit",
+  aborted: "CompleteAbort",
+};
+
+/** It has one version. */
+export const describeTransactions = api({
+  key: 65,
+  versions: [0, 0],
+  flexible: 0,
+  request: { transactionalIds: ["string"] },
+  response: {
+    throttleTimeMs: { type: "int32", default: 0 },
+    transactionStates: [{
+      errorCode: "int16",
+      transactionalId: "string",
+      transactionState: "string",
+      transactionTimeoutMs: "int32",
+      transactionStartTimeMs: "int64",
+      producerId: "id64",
+      producerEpoch: "int16",
+      topics: [{ topic: "string", partitions: ["int32"] }],
+    }],
+  },
+}, async ({ transactionalIds }, { broker, budgets: { turns } }) => ({
+  transactionStates: await askAll([...new Set(transactionalIds)], turns, async (id) => ({
+    transactionalId: id,
+    ...await outcomeOf(async () => {
+      const found = await broker.transactionCalls.describe(id);
+      if (found === null) throw new KafkaError("TRANSACTIONAL_ID_NOT_FOUND", `there is no ${id}`);
+      const byTopic = Map.groupBy(found.partitions.map(parsePartitionName), ({ topic }) => topic);
+      return {
+        transactionState: STATE_NAMES[found.state],
+        transactionTimeoutMs: found.timeoutMs,
+        transactionStartTimeMs: found.startedMs,
+        producerId: found.producerId,
+        producerEpoch: found.epoch,
+        topics: Array.from(byTopic, ([topic, each]) => (
+          { topic, partitions: each.map(({ index }) => index) }
+        )),
+      };
+    }, "group"),
+  })),
+}));

@@ -1,0 +1,38 @@
+/**
+ * EndTxn: a producer commits or aborts its transaction. It is answered when the decision is durable. The partitions hear of
+ * it then.
+ *
+ * @module
+ */
+
+import { api, ERROR_CODES, transactionCodeOf } from "./api.ts";
+
+/** Version 2: PRODUCER_FENCED. 4: TRANSACTION_ABORTABLE. 5: the new protocol, with an epoch for each transaction. */
+export const endTxn = api({
+  key: 26,
+  versions: [0, 5],
+  flexible: 3,
+  isNeverDelayed: true,
+  request: {
+    transactionalId: "string",
+    producerId: "id64",
+    producerEpoch: "int16",
+    committed: "bool",
+  },
+  response: {
+    throttleTimeMs: { type: "int32", default: 0 },
+    errorCode: "int16",
+    producerId: { type: "id64", since: 5, default: -1n },
+    producerEpoch: { type: "int16", since: 5, default: -1 },
+  },
+}, async ({ committed, producerEpoch: epoch, producerId, transactionalId }, call) => {
+  try {
+    const next = await call.broker.transactions.end(
+      { transactionalId, producerId, epoch },
+      { isCommit: committed, isOldProtocol: call.version < 5 },
+    );
+    return { errorCode: ERROR_CODES.NONE, producerId: next.producerId, producerEpoch: next.epoch };
+  } catch (error) {
+    return { errorCode: transactionCodeOf(error, { supportsProducerFenced: call.version >= 2 }) };
+  }
+});

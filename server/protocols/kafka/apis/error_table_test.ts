@@ -1,0 +1,131 @@
+import assert from "node:assert/strict";
+import {
+  CorruptionError,
+  DiskFullError,
+  StoreFailedError,
+  TooLargeError,
+} from "../../../../storage/mod.ts";
+import {
+  type ErrorCode,
+  errorCodeOf,
+  FencedLeaderEpochError,
+  ForbiddenError,
+  InvalidAssignmentError,
+  InvalidPartitionsError,
+  InvalidReplicationFactorError,
+  InvalidSettingError,
+  InvalidTimeoutError,
+  InvalidTransactionStateError,
+  NotLeaderError,
+  OffsetOutOfRangeError,
+  OffsetPendingError,
+  OutcomeUnknownError,
+  OutOfOrderSequenceError,
+  PositionMovedError,
+  ProducerFencedError,
+  RejectedError,
+  RemoteError,
+  RpcCode,
+  SegmentClosedError,
+  ShareFullError,
+  TopicExistsError,
+  TopicRecreatedError,
+  TransactionEndingError,
+  UnauthenticatedError,
+  UnavailableError,
+  UnknownLeaderEpochError,
+  UnknownProducerError,
+  UnknownQueueError,
+  UnknownTopicError,
+} from "../../../common/mod.ts";
+import { GroupError } from "../../../features/groups/mod.ts";
+import { ERROR_CODES, type ErrorName } from "../codec/mod.ts";
+import { errorFields, type Side } from "./error_table.ts";
+
+/**
+ * The errors after which a client repeats the request by itself, in its sources of December 2026.
+ *
+ * - Java: `RetriableException` and the handlers in `admin/internals`.
+ * - librdkafka: `rd_kafka_err_action` and `rd_kafka_handle_Produce_error`.
+ * - franz-go: `kerr.IsRetriable`.
+ * - Sarama: `isRetriableControllerError`, `isRetriableGroupCoordinatorError`, and the producer's `retryHandler`.
+ *
+ * Each list has what all of them repeat.
+ */
+const REPEATED: Readonly<Record<Side, readonly ErrorName[]>> = {
+  produce: [
+    "LEADER_NOT_AVAILABLE",
+    "NOT_LEADER_OR_FOLLOWER",
+    "REQUEST_TIMED_OUT",
+    "NOT_ENOUGH_REPLICAS",
+    "NOT_ENOUGH_REPLICAS_AFTER_APPEND",
+    "KAFKA_STORAGE_ERROR",
+  ],
+  read: ["LEADER_NOT_AVAILABLE", "NOT_LEADER_OR_FOLLOWER", "KAFKA_STORAGE_ERROR"],
+  metadata: ["LEADER_NOT_AVAILABLE"],
+  change: ["NOT_CONTROLLER"],
+  group: ["NOT_COORDINATOR"],
+  anyNode: ["COORDINATOR_NOT_AVAILABLE"],
+  positions: ["COORDINATOR_LOAD_IN_PROGRESS"],
+};
+const SIDES = Object.keys(REPEATED) as Side[];
+
+/** An error of each code, and whether it passes by itself. */
+const SAMPLES: Readonly<Record<ErrorCode, readonly [passes: boolean, Error]>> = {
+  notLeader: [true, new NotLeaderError("")],
+  segmentClosed: [true, new SegmentClosedError("")],
+  unavailable: [true, new UnavailableError("")],
+  outcomeUnknown: [true, new OutcomeUnknownError("")],
+  corrupt: [true, new CorruptionError("l", 0, "f", 0)],
+  diskFull: [true, new DiskFullError("")],
+  storageFailed: [true, new StoreFailedError("")],
+  refused: [false, new RejectedError("")],
+  internal: [false, new RemoteError(RpcCode.internal, "", new Uint8Array(0))],
+  unknownTopic: [false, new UnknownTopicError("t")],
+  invalidSetting: [false, new InvalidSettingError("")],
+  topicRecreated: [false, new TopicRecreatedError("t")],
+  offsetOutOfRange: [false, new OffsetOutOfRangeError("")],
+  tooLarge: [false, new TooLargeError("")],
+  topicExists: [false, new TopicExistsError("t")],
+  invalidPartitions: [false, new InvalidPartitionsError("")],
+  invalidReplicationFactor: [false, new InvalidReplicationFactorError("")],
+  invalidAssignment: [false, new InvalidAssignmentError("")],
+  outOfOrderSequence: [false, new OutOfOrderSequenceError("")],
+  producerFenced: [false, new ProducerFencedError("")],
+  transactionEnding: [false, new TransactionEndingError("")],
+  invalidTransactionState: [false, new InvalidTransactionStateError("")],
+  unknownProducer: [false, new UnknownProducerError("")],
+  invalidTimeout: [false, new InvalidTimeoutError("")],
+  offsetPending: [false, new OffsetPendingError("g", "t")],
+  positionMoved: [false, new PositionMovedError("")],
+  fencedLeaderEpoch: [false, new FencedLeaderEpochError("")],
+  unknownLeaderEpoch: [false, new UnknownLeaderEpochError("")],
+  unauthenticated: [false, new UnauthenticatedError("")],
+  forbidden: [false, new ForbiddenError("topic", "")],
+  shareFull: [false, new ShareFullError("")],
+  unknownQueue: [false, new UnknownQueueError("")],
+};
+
+function nameOf(error: Error, side: Side): ErrorName {
+  const { errorCode } = errorFields(error, side);
+  return (Object.keys(ERROR_CODES) as ErrorName[]).find((name) => ERROR_CODES[name] === errorCode)!;
+}
+
+Deno.test("errorFields() has clients repeat a request exactly where the error passes by itself", () => {
+  for (const [code, [passes, error]] of Object.entries(SAMPLES)) {
+    assert.equal(errorCodeOf(error), code);
+    for (const side of SIDES) {
+      // Nobody knows whether the change was made: people look.
+      const isRepeated = passes && !(code === "outcomeUnknown" && side === "change");
+      const name = nameOf(error, side);
+      assert.equal(REPEATED[side].includes(name), isRepeated, `${code} is ${name} for ${side}`);
+    }
+  }
+});
+
+Deno.test("errorFields() has clients repeat what no coordinator could answer", () => {
+  for (const side of ["group", "positions"] as const) {
+    const name = nameOf(new GroupError("unavailable", ""), side);
+    assert.ok(REPEATED[side].includes(name), `${name} for ${side}`);
+  }
+});

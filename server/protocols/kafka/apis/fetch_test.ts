@@ -1,0 +1,108 @@
+import assert from "node:assert/strict";
+import { fake } from "../../../../tests/helpers/fake.ts";
+import { crc32cByTables, RecordBatchBuilder } from "../../../../storage/mod.ts";
+import { RealClock } from "../../../../world/real/mod.ts";
+import { addValues, producedBatch } from "../../../../tests/helpers/records/mod.ts";
+import type { FetchedMessages } from "../../../partitions/mod.ts";
+import { BufferBudget, LongMessages } from "../../mod.ts";
+import { idleConnection, testBudgets } from "../../../../tests/helpers/protocols/mod.ts";
+import type { RequestOf } from "../frames.ts";
+import type { Call } from "./api.ts";
+import { fetchMessages } from "./fetch.ts";
+import { MemoryBroker } from "../../../../tests/helpers/kafka/mod.ts";
+
+const BUFFER_BYTES = 1_400_000;
+const VALUE_BYTES = 200_000;
+
+/** Messages, as a read finds them: in a buffer for many. */
+function inLongBuffer(kind: "text" | "batch", count = 1): Uint8Array {
+  const records = new RecordBatchBuilder();
+  const value = "x".repeat(VALUE_BYTES);
+  while (records.count < count) {
+    if (kind === "text") addValues(records, [new TextEncoder().encode(value)]);
+    else records.addBatch(producedBatch({ values: [value] }), { messages: 1, timestampMs: 0 });
+  }
+  const { bytes } = records;
+  const buffer = new Uint8Array(BUFFER_BYTES);
+  buffer.set(bytes);
+  return buffer.subarray(0, bytes.length);
+}
+
+/** Answers a request for `maxBytes` of a partition in which a read finds this. */
+async function answer(found: FetchedMessages, { maxBytes = 50_000, takesParts = false } = {}) {
+  const clock = new RealClock();
+  const budgets = testBudgets(clock, { responses: new BufferBudget(maxBytes) });
+  const releases: (() => void)[] = [];
+  const fetch = () => Promise.resolve({ ...found, firstOffset: 0, highWatermark: found.count });
+  const call = fake<Call>({
+    ...{ budgets, clock, client: { isSarama: false }, parts: { crc32c: crc32cByTables } },
+    broker: Object.assign(new MemoryBroker(), { fetch, emptyFetchFrom: () => null }),
+    ...{ delayMs: () => 0, isFinishing: () => false, takesParts: () => takesParts },
+    long: new LongMessages(budgets.longMessages, idleConnection()),
+    onSent: (release: () => void) => releases.push(release),
+  });
+  const place = { partition: 0, fetchOffset: 0, currentLeaderEpoch: -1 };
+  const partitions = [{ ...place, partitionMaxBytes: maxBytes }];
+  const limits = { maxBytes, maxWaitMs: 0, minBytes: 1, sessionEpoch: -1 };
+  const request = { ...limits, topics: [{ topic: "t", partitions }] };
+  const { responses } = (await fetchMessages.handle(
+    fake<RequestOf<"Fetch">>(request),
+    call,
+  ))!;
+  const records = responses[0]!.partitions[0]!.records as Uint8Array[];
+  return { budgets, records, send: () => releases.forEach((release) => release()) };
+}
+
+Deno.test("Fetch holds no long buffer for a client that may never read the few messages in it", async () => {
+  for (const kind of ["text", "batch"] as const) {
+    for (const isPooled of [true, false]) {
+      let held = 1;
+      const memory = isPooled && { release: () => held-- };
+      const { budgets, records: [records], send } = await answer(
+        { bytes: inLongBuffer(kind), count: 1, ...memory },
+      );
+      assert.ok(records!.length > VALUE_BYTES);
+      assert.ok(records!.buffer.byteLength <= 2 * records!.length, `${kind}: its buffer is long`);
+      if (isPooled) assert.equal(held, 0, `${kind}: the read buffer is held`);
+      send();
+      assert.equal(held, isPooled ? 0 : 1, "it is given back once");
+      assert.ok(budgets.responses.take(50_000));
+    }
+  }
+});
+
+Deno.test("Fetch holds the buffer of long batches until they are sent, also in pieces", async () => {
+  for (const takesParts of [false, true]) {
+    let held = 1;
+    const found = { bytes: inLongBuffer("batch", 4), count: 4, release: () => held-- };
+    const { records, send } = await answer(found, { maxBytes: 1_000_000, takesParts });
+    assert.deepEqual([records.length, held], [takesParts ? 4 : 1, 1]);
+    assert.ok(records.every(({ buffer }) => buffer === found.bytes.buffer));
+    send();
+    assert.equal(held, 0);
+  }
+});
+
+Deno.test("Fetch yields between many partitions that it redirects to another replica", async () => {
+  const clock = new RealClock(), steps: number[] = [];
+  const nextAfter = (count: number) => Promise.resolve(void steps.push(count));
+  const zone = {
+    preferredReplica: (partition: string) => partition === "idle" ? null : 2,
+    emptyFetchFrom: () => null,
+    queryLeaders: () => {},
+    countSent: () => {},
+  };
+  const call = fake<Call>({
+    ...{ clock, delayMs: () => 0, onSent: () => {} },
+    budgets: { turns: { isTimeUp: true, nextAfter } },
+    broker: Object.assign(new MemoryBroker(), { zoneFetch: () => zone, emptyFetchFrom: () => ({}) }),
+  });
+  const place = { partition: 0, fetchOffset: 0, currentLeaderEpoch: -1 };
+  const topics = [
+    { topic: "idle", partitions: [place] },
+    { topic: "t", partitions: Array(50).fill(place) },
+  ];
+  const request = { maxBytes: 1, maxWaitMs: 0, minBytes: 1, sessionEpoch: -1, rackId: "a", topics };
+  await fetchMessages.handle(fake<RequestOf<"Fetch">>(request), call);
+  assert.deepEqual(steps, [16, 32, 48]);
+});

@@ -1,0 +1,50 @@
+/**
+ * InitProducerId: gives a producer its id. One with a transactional id fences all that had this id before.
+ *
+ * @module
+ */
+
+import { api, ERROR_CODES, outcomeOf, transactionCodeOf } from "./api.ts";
+
+/** Version 3: a producer may ask again with the id that it has. 4: PRODUCER_FENCED. 5: TRANSACTION_ABORTABLE. */
+export const initProducerId = api({
+  key: 22,
+  versions: [0, 5],
+  flexible: 2,
+  request: {
+    transactionalId: { type: "string", nullable: 0 },
+    transactionTimeoutMs: "int32",
+    producerId: { type: "id64", since: 3, default: -1n },
+    producerEpoch: { type: "int16", since: 3, default: -1 },
+  },
+  response: {
+    throttleTimeMs: { type: "int32", default: 0 },
+    errorCode: "int16",
+    producerId: { type: "id64", default: -1n },
+    producerEpoch: "int16",
+  },
+}, async (request, { broker, version }) => {
+  const { producerEpoch, producerId, transactionalId, transactionTimeoutMs: timeoutMs } = request;
+  if (transactionalId === null) {
+    const make = () => ({ producerId: broker.newProducerId(), producerEpoch: 0 });
+    return { ...{ producerEpoch: -1 }, ...await outcomeOf(make, "produce") };
+  }
+  if (producerId < 0n !== producerEpoch < 0) {
+    return { errorCode: ERROR_CODES.INVALID_REQUEST, producerEpoch: -1 };
+  }
+  // A new producer of @platformatic/kafka says 0, not −1. Nobody has that id.
+  const known = producerId <= 0n ? null : { producerId, epoch: producerEpoch };
+  try {
+    const given = await broker.transactions.init(transactionalId, { timeoutMs, known });
+    return {
+      errorCode: ERROR_CODES.NONE,
+      producerId: given.producerId,
+      producerEpoch: given.epoch,
+    };
+  } catch (error) {
+    return {
+      errorCode: transactionCodeOf(error, { supportsProducerFenced: version >= 4 }),
+      producerEpoch: -1,
+    };
+  }
+});

@@ -1,0 +1,55 @@
+/**
+ * ListTransactions. Tools ask all nodes, and put the answers together.
+ *
+ * @module
+ */
+
+import { compilePattern } from "../../../features/groups/mod.ts";
+import { api, askAll, outcomeOf } from "./api.ts";
+import { STATE_NAMES } from "./describe_transactions.ts";
+
+/** Kafka's states that no id has here. */
+const OTHER_STATES = ["Dead", "PrepareEpochFence"];
+
+/** Version 1: only transactions that began so long ago. 2: only ids that match a regular expression. */
+export const listTransactions = api({
+  key: 66,
+  versions: [0, 2],
+  flexible: 0,
+  request: {
+    stateFilters: ["string"],
+    producerIdFilters: ["id64"],
+    durationFilter: { type: "int64", since: 1, default: -1 },
+    transactionalIdPattern: { type: "string", since: 2, nullable: 2, default: null },
+  },
+  response: {
+    throttleTimeMs: { type: "int32", default: 0 },
+    errorCode: "int16",
+    unknownStateFilters: ["string"],
+    transactionStates: [{
+      transactionalId: "string",
+      producerId: "id64",
+      transactionState: "string",
+    }],
+  },
+}, (request, { broker, budgets: { turns }, clock }) =>
+  outcomeOf(async () => {
+    const { durationFilter: durationMs, transactionalIdPattern: pattern } = request;
+    const regex = pattern ? compilePattern(pattern) : null;
+    const states = new Set(request.stateFilters);
+    const producers = new Set(request.producerIdFilters);
+    const beforeMs = durationMs < 0 ? Infinity : clock.wallMs() - durationMs;
+    const found = await askAll(await broker.transactions.list(), turns, (id) => {
+      const { producerId, startedMs, transactionalId } = id;
+      const transactionState = STATE_NAMES[id.state];
+      const isWanted = (states.size === 0 || states.has(transactionState)) &&
+        (producers.size === 0 || producers.has(producerId)) && startedMs < beforeMs &&
+        (regex === null || regex.matches(transactionalId));
+      return Promise.resolve(isWanted ? [{ transactionalId, producerId, transactionState }] : []);
+    }, 1);
+    const known = [...Object.values(STATE_NAMES), ...OTHER_STATES];
+    return {
+      unknownStateFilters: [...states].filter((state) => !known.includes(state)),
+      transactionStates: found.flat(),
+    };
+  }, "anyNode"));

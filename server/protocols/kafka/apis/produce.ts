@@ -1,0 +1,271 @@
+/**
+ * Produce: appends a batch to each partition.
+ *
+ * @module
+ */
+
+import {
+  errorCodeOf,
+  type TransactionalWrite,
+  UnavailableError,
+  wireMessage,
+} from "../../../common/mod.ts";
+import { checkProducedBatch, RecordBatchError } from "../../../records/mod.ts";
+import type { BatchWaiter } from "../../../partitions/mod.ts";
+import { DisconnectError } from "../../mod.ts";
+import type { ApiSchema } from "../codec/mod.ts";
+import {
+  api,
+  askAll,
+  type Call,
+  ERROR_CODES,
+  errorFields,
+  KafkaError,
+  type KafkaParts,
+  optional,
+  type RequestTo,
+  type ResponseOf,
+} from "./api.ts";
+import { partitionOf } from "./names.ts";
+
+/** What a batch may be shorter than a request, for the request's other fields, bytes. */
+const REQUEST_HEAD_BYTES = 64 * 1024;
+/** Partitions of one request that are appended to at the same time. Each costs up to 0.2 ms if it is unknown. */
+const PARTITIONS_AT_ONCE = 256;
+/** Versions, see below. */
+const ABORTABLE_SINCE = 11;
+const ADDS_SINCE = 12;
+
+/**
+ * Version 5: the first offset that is left. 7: zstd. 8: which records were refused, and why. 11: an error after which a
+ * transaction can be aborted. 12: a batch adds its partition to the transaction.
+ *
+ * ⛔ Clients are told that it begins with 0 (`frames.ts`).
+ */
+export const PRODUCE = {
+  key: 0,
+  versions: [3, 12],
+  flexible: 9,
+  isPrompt: true,
+  request: {
+    transactionalId: { type: "string", nullable: 3, default: null },
+    acks: "int16",
+    timeoutMs: "int32",
+    topicData: [{
+      name: "string",
+      partitionData: [{ index: "int32", records: { type: "records", nullable: 0 } }],
+    }],
+  },
+  response: {
+    responses: [{
+      name: "string",
+      partitionResponses: [{
+        index: "int32",
+        errorCode: "int16",
+        baseOffset: "int64",
+        logAppendTimeMs: { type: "int64", default: -1 },
+        logStartOffset: { type: "int64", since: 5, default: -1 },
+        recordErrors: optional([{
+          batchIndex: "int32",
+          batchIndexErrorMessage: { type: "string", nullable: 8, default: null },
+        }], { since: 8 }),
+        errorMessage: { type: "string", since: 8, nullable: 8, default: null },
+      }],
+    }],
+    throttleTimeMs: { type: "int32", default: 0 },
+  },
+} as const satisfies ApiSchema;
+
+type ProduceRequest = RequestTo<typeof PRODUCE>;
+type ProduceResponse = ResponseOf<typeof PRODUCE>;
+type PartitionData = ProduceRequest["topicData"][number]["partitionData"][number] & {
+  /** The length of a batch that was left out when the request was read (`long_produce.ts`). */
+  omittedBytes?: number;
+};
+type PartitionResult = ProduceResponse["responses"][number]["partitionResponses"][number];
+
+/**
+ * Appends a batch to each partition. The connection's next request begins when all of these appends have begun, so that
+ * requests stay in their order. `null`: the client wants no answer.
+ */
+export const produce = api(PRODUCE, (request, call) => {
+  const { acks, topicData, transactionalId } = request;
+  const write = transactionalId === null
+    ? undefined
+    : { transactionalId, mayAdd: call.version >= ADDS_SINCE };
+  const shared = { acks, call, write };
+  // Neither the request nor a literal holds the partitions while they wait: see `world/short_lived.ts`.
+  const names = topicData.map(({ name }) => name);
+  const topics = topicData.map(({ name, partitionData }) =>
+    partitionData.map((data) => new ProducedPartition(name, data, shared))
+  );
+  const all = topics.length === 1 ? topics[0]! : topics.flat();
+  return appendAll(all, call).then(() => {
+    const responses = topics.map((each, at) => ({ name: names[at]!, partitionResponses: each }));
+    if (acks !== 0) return { responses };
+    const failed = all.find(({ errorCode }) => errorCode !== ERROR_CODES.NONE);
+    if (failed !== undefined) throw acksZeroError(failed);
+    return null;
+  });
+});
+
+/**
+ * Ends the connection of a client that wants no answer: it has no other way to hear that it should look for the topic's
+ * leader. Clients do that by themselves, so only other reasons are for the log.
+ */
+export function acksZeroError({ errorCode, errorMessage }: PartitionResult): Error {
+  const text = `a message was refused that wanted no answer (acks=0): ${errorMessage}`;
+  return errorCode === ERROR_CODES.NOT_LEADER_OR_FOLLOWER
+    ? new UnavailableError(text)
+    : new DisconnectError(text);
+}
+
+function appendAll(all: readonly ProducedPartition[], call: Call): Promise<unknown> {
+  if (all.length <= PARTITIONS_AT_ONCE) return appendTogether(all);
+  const { promise: haveBegun, resolve: onBegun } = Promise.withResolvers<void>();
+  call.holdBack(haveBegun);
+  return askAll(all, call.budgets.turns, (partition) => {
+    const appended = new Promise<void>((resolve) => partition.append(resolve));
+    if (partition === all.at(-1)) onBegun();
+    return appended;
+  }, PARTITIONS_AT_ONCE);
+}
+
+function appendTogether(all: readonly ProducedPartition[]): Promise<void> {
+  return new Promise((resolve) => {
+    let waiting = all.length + 1;
+    const onDone = () => {
+      if (--waiting === 0) resolve();
+    };
+    for (const partition of all) partition.append(onDone);
+    onDone();
+  });
+}
+
+/** What the partitions of a request share. */
+interface SharedFields {
+  readonly acks: number;
+  readonly call: Call;
+  readonly write: TransactionalWrite | undefined;
+}
+
+/** One partition of a request. It is also its part of the response. */
+class ProducedPartition implements BatchWaiter, PartitionResult {
+  readonly index: number;
+  errorCode: number = ERROR_CODES.NONE;
+  baseOffset = -1;
+  logAppendTimeMs = -1;
+  logStartOffset = -1;
+  errorMessage: string | null = null;
+  readonly #topic: string;
+  readonly #shared: SharedFields;
+  /** Only until it is appended. */
+  #data: PartitionData | null;
+  #onDone!: () => void;
+
+  constructor(topic: string, data: PartitionData, shared: SharedFields) {
+    this.index = data.index;
+    this.#topic = topic;
+    this.#shared = shared;
+    this.#data = data;
+  }
+
+  /** The batch is copied before this returns. `onDone` is called once. */
+  append(onDone: () => void): void {
+    const { acks, call, write } = this.#shared;
+    const { omittedBytes, records } = this.#data!;
+    this.#data = null;
+    this.#onDone = onDone;
+    try {
+      if (acks < -1 || acks > 1) {
+        throw new KafkaError("INVALID_REQUIRED_ACKS", `acks is ${acks}, and not 0, 1 or all`);
+      }
+      if (omittedBytes !== undefined) {
+        mustFit(omittedBytes, call.parts);
+        call.onSent(call.appends().postpone(partitionOf(this.#topic, this.index)));
+        throw new UnavailableError("the request has no room for this batch: send it again");
+      }
+      const batch = records ?? new Uint8Array(0);
+      checkBatch(batch, call.parts);
+      const appends = call.appends(), partition = partitionOf(this.#topic, this.index);
+      // Now, since the partition is in no cache any more when its answer comes.
+      this.logStartOffset = appends.startOffset(partition);
+      appends.begin(partition, batch, this, write);
+    } catch (error) {
+      this.reject(error);
+    }
+  }
+
+  resolve(baseOffset: number, appendMs = -1): void {
+    this.baseOffset = baseOffset;
+    this.logAppendTimeMs = appendMs;
+    this.#onDone();
+  }
+
+  reject(error: unknown): void {
+    this.logStartOffset = -1;
+    Object.assign(this, refusal(this.index, errorFor(error, this.#shared.call.version)));
+    this.#onDone();
+  }
+}
+
+/** Older clients take some errors of transactions for fatal ones, or don't know them. */
+function errorFor(error: unknown, version: number): unknown {
+  const code = errorCodeOf(error);
+  if (code === "transactionEnding" && version < ADDS_SINCE) {
+    return new KafkaError("NOT_ENOUGH_REPLICAS", wireMessage(error));
+  }
+  if (code === "invalidTransactionState" && version >= ABORTABLE_SINCE) {
+    return new KafkaError("TRANSACTION_ABORTABLE", wireMessage(error));
+  }
+  return error;
+}
+
+/** Whether everything in the request was appended. */
+export function isStored({ responses }: ProduceResponse): boolean {
+  return responses.every(({ partitionResponses }) =>
+    partitionResponses.every(({ errorCode }) => errorCode === ERROR_CODES.NONE)
+  );
+}
+
+/** What the client is told about a batch that was not appended. */
+export function refusal(index: number, error: unknown): PartitionResult {
+  const fields = errorFields(error, "produce");
+  const isRecord = fields.errorCode === ERROR_CODES.INVALID_RECORD;
+  const messages = isRecord && error instanceof RecordBatchError ? error.messages : [];
+  const recordErrors = messages.map((batchIndex) => (
+    { batchIndex, batchIndexErrorMessage: fields.errorMessage }
+  ));
+  return { index, ...fields, baseOffset: -1, recordErrors };
+}
+
+/** Refuses a batch that is damaged or too long. */
+export function checkBatch(batch: Uint8Array, parts: KafkaParts): void {
+  mustFit(batch.length, parts);
+  checkProducedBatch(batch, parts.crc32c);
+}
+
+function mustFit(lengthBytes: number, parts: KafkaParts): void {
+  const limitBytes = batchBytesMax(parts);
+  if (lengthBytes <= limitBytes) return;
+  const message = `the batch has ${lengthBytes} bytes, and the limit is ${limitBytes}`;
+  throw new KafkaError("MESSAGE_TOO_LARGE", message);
+}
+
+/** Notes which batches are missing in a request, by their lengths in the order of the request. */
+export function recordOmitted(
+  { topicData }: ProduceRequest,
+  omittedBytes: readonly number[],
+): void {
+  const missing: PartitionData[] = topicData.flatMap(({ partitionData }) => partitionData)
+    .filter(({ records }) => records === null);
+  for (const [i, partition] of missing.entries()) {
+    const bytes = omittedBytes[i]!;
+    if (bytes > 0) partition.omittedBytes = bytes;
+  }
+}
+
+/** The longest batch, bytes. */
+export function batchBytesMax({ maxFrameBytes }: Pick<KafkaParts, "maxFrameBytes">): number {
+  return maxFrameBytes - REQUEST_HEAD_BYTES;
+}

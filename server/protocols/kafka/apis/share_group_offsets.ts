@@ -1,0 +1,185 @@
+/**
+ * Describe-, Alter- and DeleteShareGroupOffsets (KIP-932): how far the queues of a share group have come.
+ *
+ * @module
+ */
+
+import type { Broker } from "../../../broker/mod.ts";
+import { UnavailableError, UnknownTopicError } from "../../../common/mod.ts";
+import {
+  api,
+  askAll,
+  askDistinct,
+  type Call,
+  errorFields,
+  KafkaError,
+  NO_ERROR,
+  outcomeOf,
+} from "./api.ts";
+import { isKafkaTopicName, NO_TOPIC_ID } from "./names.ts";
+import { mustBeEmpty, mustFindShareGroup } from "./share_groups.ts";
+
+const RESULT = {
+  errorCode: "int16",
+  errorMessage: { type: "string", nullable: 0, default: null },
+} as const;
+const THROTTLE = { throttleTimeMs: { type: "int32", default: 0 } } as const;
+/** For a partition in which the group has no queue. */
+const NOWHERE = { startOffset: -1, leaderEpoch: -1, lag: -1 };
+
+/** Version 1: the lag, which is what isn't finished. */
+export const describeShareGroupOffsets = api({
+  key: 90,
+  versions: [0, 1],
+  flexible: 0,
+  request: {
+    groups: [{
+      groupId: "string",
+      topics: { type: [{ topicName: "string", partitions: ["int32"] }], nullable: 0 },
+    }],
+  },
+  response: {
+    ...THROTTLE,
+    groups: [{
+      groupId: "string",
+      topics: [{
+        topicName: "string",
+        topicId: "uuid",
+        partitions: [{
+          partitionIndex: "int32",
+          startOffset: "int64",
+          leaderEpoch: "int32",
+          lag: { type: "int64", since: 1, default: -1 },
+          ...RESULT,
+        }],
+      }],
+      ...RESULT,
+    }],
+  },
+}, async ({ groups }, call) => ({
+  groups: await askDistinct(
+    groups,
+    call.budgets.turns,
+    ({ groupId }) => groupId,
+    async ({ groupId, topics }) => ({
+      groupId,
+      ...await outcomeOf(async () => ({ topics: await offsetsOf(call, groupId, topics) }), "group"),
+    }),
+  ),
+}));
+
+type WantedTopic = { topicName: string; partitions: readonly number[] | null };
+
+async function offsetsOf(
+  { broker, budgets }: Call,
+  queue: string,
+  wanted: readonly WantedTopic[] | null,
+) {
+  await broker.queues.explicitSettings(queue); // says if the right is missing: the list doesn't
+  const names = (await broker.queues.list({ queue })).map(({ topic }) => ({ queue, topic }));
+  const reports = new Map((await broker.queues.reports(names)).map((each) => [each.topic, each]));
+  const topics: readonly WantedTopic[] = wanted ??
+    names.map(({ topic }) => ({ topicName: topic, partitions: null }));
+  const nameOf = ({ topicName }: WantedTopic) => topicName;
+  const silent = errorFields(new UnavailableError("its leader doesn't answer"), "read");
+  return await askDistinct(topics, budgets.turns, nameOf, async ({ partitions, topicName }) => {
+    const topic = await mustFindTopic(broker, topicName).catch(() => null);
+    const found = new Map(reports.get(topicName)?.partitions.map((each) => [each.partition, each]));
+    const indexes = partitions ?? topic?.partitions.map(({ index }) => index) ?? [];
+    return {
+      ...{ topicName, topicId: topic?.topicId ?? NO_TOPIC_ID },
+      partitions: indexes.map((partitionIndex) => {
+        const report = found.get(partitionIndex), known = topic?.partitions[partitionIndex];
+        if (report === undefined || known === undefined) {
+          return {
+            partitionIndex,
+            ...NOWHERE,
+            ...known && reports.has(topicName) ? silent : NO_ERROR,
+          };
+        }
+        const { delayed, dying, start: startOffset, taken, waiting } = report;
+        const lag = waiting + taken + delayed + dying;
+        return { partitionIndex, startOffset, leaderEpoch: known.leaderEpoch, lag, ...NO_ERROR };
+      }),
+    };
+  });
+}
+
+/** Moves the queues of a group without members. Creates them if necessary. */
+export const alterShareGroupOffsets = api({
+  key: 91,
+  versions: [0, 0],
+  flexible: 0,
+  request: {
+    groupId: "string",
+    topics: [{
+      topicName: "string",
+      partitions: [{ partitionIndex: "int32", startOffset: "int64" }],
+    }],
+  },
+  response: {
+    ...THROTTLE,
+    ...RESULT,
+    responses: [{
+      topicName: "string",
+      topicId: "uuid",
+      partitions: [{ partitionIndex: "int32", ...RESULT }],
+    }],
+  },
+}, ({ groupId: queue, topics }, { broker, budgets: { turns } }) =>
+  outcomeOf(async () => {
+    await mustBeEmpty(broker, queue);
+    const responses = await askAll(topics, turns, async ({ partitions, topicName: topic }) => {
+      const { topicId = NO_TOPIC_ID, ...created } = await outcomeOf(async () => {
+        const { topicId } = await mustFindTopic(broker, topic);
+        await broker.queues.create({ queue, topic }, { isShareGroup: true });
+        return { topicId };
+      }, "group");
+      const moved = await askAll(partitions, turns, async ({ partitionIndex, startOffset }) => ({
+        partitionIndex,
+        ...topicId === NO_TOPIC_ID ? created : await outcomeOf(async () => {
+          if (partitionIndex < 0 || startOffset < 0) {
+            throw new KafkaError("INVALID_REQUEST", "partitions and offsets aren't negative");
+          }
+          await broker.queues.reset({ queue, topic, partition: partitionIndex }, startOffset);
+        }, "group"),
+      }));
+      return { topicName: topic, topicId, partitions: moved };
+    }, 1);
+    return { responses };
+  }, "group"));
+
+/** Deletes the queues of a group without members, on some topics. */
+export const deleteShareGroupOffsets = api({
+  key: 92,
+  versions: [0, 0],
+  flexible: 0,
+  request: { groupId: "string", topics: [{ topicName: "string" }] },
+  response: {
+    ...THROTTLE,
+    ...RESULT,
+    responses: [{ topicName: "string", topicId: "uuid", ...RESULT }],
+  },
+}, ({ groupId: queue, topics }, { broker, budgets }) =>
+  outcomeOf(async () => {
+    await mustBeEmpty(broker, queue);
+    await mustFindShareGroup(broker, queue);
+    const responses = await askAll(topics, budgets.turns, async ({ topicName }) => ({
+      topicName,
+      ...await outcomeOf(async () => {
+        const { topicId } = await mustFindTopic(broker, topicName);
+        await broker.queues.delete({ queue, topic: topicName }, {
+          withSettings: false,
+          mayRejoin: true,
+        });
+        return { topicId };
+      }, "group"),
+    }));
+    return { responses };
+  }, "group"));
+
+async function mustFindTopic(broker: Broker, name: string) {
+  const topic = isKafkaTopicName(name) ? await broker.describeTopic(name) : null;
+  if (topic === null) throw new UnknownTopicError(name);
+  return topic;
+}

@@ -1,0 +1,62 @@
+/**
+ * TxnOffsetCommit: a producer adds a consumer's places to its transaction. They count when that is committed.
+ *
+ * @module
+ */
+
+import { isNonMember } from "../../../features/groups/mod.ts";
+import { api, codeOf, ERROR_CODES } from "./api.ts";
+import { commitAll, offsetsOf, withCodes } from "./offset_commit.ts";
+
+/**
+ * Version 2: the message's leader epoch. 3: who has consumed it (KIP-447). 4: TRANSACTION_ABORTABLE. 5: the new protocol,
+ * without AddOffsetsToTxn.
+ */
+export const txnOffsetCommit = api({
+  key: 28,
+  versions: [0, 5],
+  flexible: 3,
+  isNeverDelayed: true,
+  request: {
+    transactionalId: "string",
+    groupId: "string",
+    producerId: "id64",
+    producerEpoch: "int16",
+    generationIdOrMemberEpoch: { type: "int32", since: 3, default: -1 },
+    memberId: { type: "string", since: 3, default: "" },
+    groupInstanceId: { type: "string", since: 3, nullable: 3, default: null },
+    topics: [{
+      name: "string",
+      partitions: [{
+        partitionIndex: "int32",
+        committedOffset: "int64",
+        committedLeaderEpoch: { type: "int32", since: 2, default: -1 },
+        committedMetadata: { type: "string", nullable: 0 },
+      }],
+    }],
+  },
+  response: {
+    throttleTimeMs: { type: "int32", default: 0 },
+    topics: [{ name: "string", partitions: [{ partitionIndex: "int32", errorCode: "int16" }] }],
+  },
+}, async (request, { broker, budgets: { turns }, version }) => {
+  const { generationIdOrMemberEpoch: generation, groupId, memberId, topics } = request;
+  const { producerEpoch: epoch, producerId, transactionalId } = request;
+  const named = { generation, memberId, instanceId: request.groupInstanceId };
+  const asked = { groupId, member: isNonMember(named) ? null : named, isOldProtocol: version < 5 };
+  const errors = await commitAll(
+    offsetsOf(topics),
+    turns,
+    (offsets) =>
+      broker.transactions.addOffsets({ transactionalId, producerId, epoch }, { ...asked, offsets }),
+  );
+  return {
+    topics: withCodes(topics, errors, (error) => {
+      const code = codeOf(error, "group");
+      // Producers don't know the first code, and would end. After the other ones they abort, and go on.
+      if (code === ERROR_CODES.STALE_MEMBER_EPOCH) return ERROR_CODES.ILLEGAL_GENERATION;
+      const isAbortable = code === ERROR_CODES.INVALID_TXN_STATE && version >= 4;
+      return isAbortable ? ERROR_CODES.TRANSACTION_ABORTABLE : code;
+    }),
+  };
+});

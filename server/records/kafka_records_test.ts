@@ -1,0 +1,64 @@
+import assert from "node:assert/strict";
+import { crc32cByTables as crc32c, RecordBatchBuilder } from "../../storage/mod.ts";
+import { producedBatch } from "../../tests/helpers/records/mod.ts";
+import { concatBytes } from "../../world/mod.ts";
+import { batchesIn, decodeBatchHeader, encodeMarker, kafkaRecordsOf } from "./mod.ts";
+
+function offsetsIn(piece: Uint8Array): number[] {
+  return Array.from(batchesIn(piece), (batch) => decodeBatchHeader(batch).baseOffset);
+}
+
+/** One record for each word: `kept`, `hidden`, `commit` or `abort`, and the producer. They begin at offset 10. */
+function sent(...words: string[]) {
+  const stored = new RecordBatchBuilder();
+  for (const [kind, id] of words.map((word) => word.split(" "))) {
+    const producerId = BigInt(id!);
+    const end = { producerId, producerEpoch: 0, transaction: 1n, isCommit: kind === "commit" };
+    const batch = kind === "kept" || kind === "hidden"
+      ? producedBatch({ producerId, isTransactional: true })
+      : encodeMarker(end, { offset: 0, timestampMs: 0, leaderEpoch: 0, crc32c });
+    stored.addBatch(batch, { messages: 1, timestampMs: 0, isBlank: kind !== "kept" });
+  }
+  const { aborted, isHidden, records } = kafkaRecordsOf(
+    { bytes: stored.bytes, firstOffset: 10 },
+    1,
+  );
+  return {
+    offsets: records.flatMap(offsetsIn),
+    aborted: aborted.map(({ firstOffset, producerId }) => `${producerId} from ${firstOffset}`),
+    isHidden,
+  };
+}
+
+Deno.test("kafkaRecordsOf() leaves hidden batches out, and lists each abort at its marker", () => {
+  assert.deepEqual(
+    sent("hidden 1", "hidden 2", "kept 3", "abort 2", "abort 1", "commit 3", "hidden 1"),
+    {
+      offsets: [12, 13, 14, 15],
+      aborted: ["2 from 13", "1 from 14"],
+      isHidden: false,
+    },
+  );
+});
+
+Deno.test("kafkaRecordsOf() lists and sends the last hidden batch if there is no other batch", () => {
+  assert.deepEqual(sent("hidden 1", "hidden 2"), {
+    offsets: [11],
+    aborted: ["2 from 11"],
+    isHidden: true,
+  });
+});
+
+Deno.test("kafkaRecordsOf() begins a piece at each long batch, if there may be pieces", () => {
+  const stored = new RecordBatchBuilder();
+  for (const [index, length] of [40_000, 5, 40_000, 40_000, 5, 5].entries()) {
+    const batch = producedBatch({ values: [`${index}`.repeat(length)] });
+    stored.addBatch(batch, { messages: 1, timestampMs: 0 });
+  }
+  const [whole, pieces] = [false, true].map((mayBePieces) =>
+    kafkaRecordsOf({ bytes: stored.copy().bytes, firstOffset: 0 }, 1, { mayBePieces }).records
+  );
+  assert.deepEqual(whole!.map(offsetsIn), [[0, 1, 2, 3, 4, 5]]);
+  assert.deepEqual(pieces!.map(offsetsIn), [[0, 1], [2], [3, 4, 5]]);
+  assert.deepEqual(concatBytes(pieces!), concatBytes(whole!));
+});

@@ -1,0 +1,165 @@
+import assert from "node:assert/strict";
+import fc from "fast-check";
+import { crc32cByTables as crc32c, RecordBatchBuilder, RecordReader } from "../../storage/mod.ts";
+import {
+  batchesIn,
+  checkProducedBatch,
+  decodeBatchHeader,
+  kafkaRecordsOf,
+  type Message,
+  messagesOf,
+  encodeValues,
+  readMessages,
+} from "./mod.ts";
+import { addValues, encodeBatch } from "../../tests/helpers/records/mod.ts";
+
+const FIRST_OFFSET = 5000;
+const options = { leaderEpoch: 7, crc32c };
+
+interface Stored {
+  kind: "entry" | "text" | "batch" | "control" | "blank" | "corrupt";
+  messages: Omit<Message, "offset">[];
+}
+
+const message = fc.record({
+  timestampMs: fc.integer({ min: 0, max: 2 ** 45 }),
+  key: fc.option(fc.uint8Array({ maxLength: 10 })),
+  value: fc.uint8Array({ maxLength: 50 }),
+  headers: fc.constantFrom([], [{ name: "a", value: new Uint8Array(2) }]),
+}, { noNullPrototype: true });
+const anyStored: fc.Arbitrary<Stored[]> = fc.array(fc.record({
+  kind: fc.constantFrom("entry", "text", "batch", "batch", "control", "blank", "corrupt"),
+  messages: fc.array(message, { minLength: 1, maxLength: 4 }),
+}));
+
+/** Stores records, and returns them with the messages that readers should find. */
+function store(
+  stored: readonly Stored[],
+): { bytes: Uint8Array; expected: Message[]; corrupt: number[]; end: number } {
+  const records = new RecordBatchBuilder();
+  const expected: Message[] = [];
+  const corrupt: number[] = [];
+  let offset = FIRST_OFFSET;
+  for (const { kind, messages } of stored) {
+    const [{ timestampMs, value }] = messages as [Message];
+    const plain = { key: null, value, headers: [] };
+    if (kind === "entry" || kind === "control") records.add(value!, 0, value!.length, kind);
+    if (kind === "text") {
+      addValues(records, messages.map(({ value }) => value!), timestampMs);
+      expected.push(
+        ...messages.map(({ value }) => ({ offset: offset++, timestampMs, ...plain, value })),
+      );
+    }
+    if (kind === "entry") expected.push({ offset, timestampMs: -1, ...plain });
+    if (kind === "batch" || kind === "corrupt") {
+      // As from a producer: it counts from 0.
+      const batch = encodeBatch(
+        messages.map((each, index) => ({ ...each, offset: index })),
+        options,
+      );
+      if (kind === "corrupt") {
+        batch[21 + 1] = 1; // It says that it is compressed.
+        corrupt.push(...messages.map((_, index) => offset + index));
+      }
+      if (kind === "batch") {
+        expected.push(...messages.map((each, index) => ({ ...each, offset: offset + index })));
+      }
+      records.addBatch(batch, { messages: messages.length, timestampMs });
+      offset += messages.length;
+    } else if (kind === "entry") offset++;
+    if (kind === "blank") {
+      const batch = encodeBatch([{ offset: 0, timestampMs, ...plain }], options);
+      batch[22] = 32; // A control batch, as at the end of a transaction.
+      const isGap = messages.length > 1;
+      const place = { messages: messages.length, timestampMs, isBlank: true };
+      records.addBatch(isGap ? new Uint8Array(0) : batch, place);
+      offset += messages.length;
+    }
+  }
+  return { bytes: records.copy().bytes, expected, corrupt, end: offset };
+}
+
+Deno.test("messagesOf() reads messages of all kinds from any offset on, and counts what is corrupt", () => {
+  fc.assert(fc.property(anyStored, fc.nat(20), (stored, skip) => {
+    const { bytes, corrupt, expected } = store(stored);
+    const offset = FIRST_OFFSET + skip;
+    const wanted = expected.filter((each) => each.offset >= offset);
+    let unreadable = 0;
+    const found = [...messagesOf({ bytes, firstOffset: FIRST_OFFSET }, {
+      offset,
+      onUnreadable: (messages) => unreadable += messages,
+    })];
+    assert.deepEqual(found, wanted);
+    assert.equal(unreadable, corrupt.filter((each) => each >= offset).length);
+  }));
+});
+
+Deno.test("encodeValues() packs everything that can be read, run by run, within its limits", () => {
+  const limits = fc.record({
+    count: fc.integer({ min: 1, max: 9 }),
+    maxBytes: fc.nat(200),
+    skip: fc.nat(20),
+  });
+  fc.assert(fc.property(anyStored, limits, (stored, { count, maxBytes, skip }) => {
+    const { bytes, end, expected } = store(stored);
+    const found: [offset: number, value: Uint8Array][] = [];
+    let offset = FIRST_OFFSET + skip;
+    const wanted = expected.filter((each) => each.offset >= offset);
+    for (;;) {
+      const records = { bytes: bytes.slice(), firstOffset: FIRST_OFFSET };
+      const packed = encodeValues(records, { offset, count, maxBytes });
+      assert.ok(packed.count <= count);
+      assert.ok(packed.count <= 1 || packed.bytes.length <= maxBytes);
+      if (packed.count === 0) {
+        assert.equal(packed.firstOffset, Math.max(end, FIRST_OFFSET + skip));
+        break;
+      }
+      offset = packed.firstOffset;
+      const values = new RecordReader(packed.bytes);
+      while (values.next()) found.push([offset++, values.payload()]);
+      assert.equal(offset, packed.firstOffset + packed.count);
+    }
+    assert.deepEqual(found, wanted.map(({ offset, value }) => [offset, value]));
+  }));
+});
+
+Deno.test("encodeValues() needs no new memory for what text clients sent", () => {
+  const messages = Array.from({ length: 3 }, () => ({
+    ...{ timestampMs: 1, key: null, value: new Uint8Array(9), headers: [] },
+  }));
+  const { bytes } = store([{ kind: "text", messages }, { kind: "control", messages }, {
+    ...{ kind: "entry", messages },
+  }]);
+  const limits = { offset: 0, count: 10, maxBytes: 1000 };
+  assert.equal(encodeValues({ bytes, firstOffset: 0 }, limits).bytes.buffer, bytes.buffer);
+});
+
+Deno.test("kafkaRecordsOf() gives Kafka's consumers the same messages", () => {
+  fc.assert(fc.property(anyStored, (stored) => {
+    const { bytes, expected } = store(
+      stored.filter(({ kind }) => kind !== "corrupt" && kind !== "entry"),
+    );
+    const { records } = kafkaRecordsOf({ bytes, firstOffset: FIRST_OFFSET }, options.leaderEpoch);
+    const found: Message[] = [];
+    for (const batch of records.flatMap((piece) => [...batchesIn(piece)])) {
+      if (decodeBatchHeader(batch).isControl) continue;
+      const { leaderEpoch } = checkProducedBatch(batch, crc32c);
+      assert.equal(leaderEpoch, options.leaderEpoch);
+      found.push(...readMessages(batch));
+    }
+    assert.deepEqual(found, expected);
+  }));
+});
+
+Deno.test("kafkaRecordsOf() moves batches together without new memory", () => {
+  const values = [{ timestampMs: 1, key: null, value: new Uint8Array(9), headers: [] }];
+  const { bytes } = store([
+    { kind: "batch", messages: values },
+    { kind: "control", messages: values },
+    { kind: "batch", messages: values },
+  ]);
+  assert.equal(
+    kafkaRecordsOf({ bytes, firstOffset: 0 }, options.leaderEpoch).records[0]!.buffer,
+    bytes.buffer,
+  );
+});

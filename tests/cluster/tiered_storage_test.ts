@@ -1,0 +1,130 @@
+/**
+ * Old data with real processes and a real client: it leaves the disks, is read from the bucket, also after a restore,
+ * and comes back.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import type { Cluster } from "../../server/protocols/http/api.ts";
+import { skippable, startS3Server, whyNoS3Server, whyNotInstalled } from "../helpers/world/mod.ts";
+import { kcat } from "./kcat.ts";
+import {
+  askHttp,
+  askOnce,
+  killAll,
+  loseAllDisks,
+  type RunningCluster,
+  stateOf,
+  stepsOf,
+  until,
+  walrus,
+  withCluster,
+} from "./mod.ts";
+
+const QUICK = { WALRUS_BACKUP_INTERVAL_MS: "1000", WALRUS_MONITOR_CHECK_MS: "500" };
+const PARTITIONS = 3;
+/** Four segments and more of each partition. */
+const LINES = Array.from({ length: 7000 }, (_, at) => `${at} `.padEnd(1000, `${at % 7}`));
+const noKcat = whyNotInstalled("kcat");
+
+async function tieredStorageOf({ clientPorts }: RunningCluster): Promise<string> {
+  return (await askHttp<Cluster>(clientPorts[0]!, "GET /v1/cluster")).tieredStorage.join("\n");
+}
+
+async function mustReadAll(port: number): Promise<void> {
+  const lines = await kcat(port, ["-C", "-t", "old", "-o", "0", "-e", "-q", "-f", "%p %o %s\n"]);
+  for (let partition = 0; partition < PARTITIONS; partition++) {
+    const own = lines.filter((line) => line.startsWith(`${partition} `));
+    const wrong = LINES.findIndex((line, at) => own[at] !== `${partition} ${at} ${line}`);
+    assert.deepEqual({ count: own.length, wrong }, { count: LINES.length, wrong: -1 });
+  }
+}
+
+async function thereAndBack(
+  t: Deno.TestContext,
+  running: RunningCluster,
+  removeFolder?: (id: string) => Promise<void>,
+): Promise<void> {
+  const step = stepsOf(t), [port, second, third] = running.clientPorts as [number, number, number];
+  let middleMs = 0;
+  await step("segments leave the disks", async () => {
+    const settings = `partitions=${PARTITIONS} segment_bytes=1500000 local_retention_bytes=0`;
+    assert.equal(await askOnce(port, `REGISTER old ${settings}`), "OK");
+    for (const lines of [LINES.slice(0, 1000), LINES.slice(1000)]) {
+      middleMs = Date.now();
+      for (let partition = 0; partition < PARTITIONS; partition++) {
+        const options = ["-X", "batch.size=100000", "-X", "enable.idempotence=true"];
+        await kcat(port, ["-P", "-t", "old", "-p", `${partition}`, ...options], lines);
+      }
+    }
+    await until("only the open segments and those with the producers have replicas", async () => {
+      const names = ["old", "old/1", "old/2"];
+      const states = await Promise.all(names.map((name) => stateOf(port, name)));
+      return states.every(({ current_segment: open, segment_replicas: all }) =>
+        open > 4 &&
+        Object.values(all).filter(({ length }) => length > 0).length === 2
+      );
+    });
+    assert.match(await tieredStorageOf(running), /segments .* are only in the bucket/);
+  });
+  await step("kcat reads from offset 0, and finds a time", async () => {
+    await mustReadAll(second);
+    assert.deepEqual(await kcat(port, ["-Q", "-t", `old:1:${middleMs}`]), ["old [1] offset 1000"]);
+  });
+  await step("so do text clients and HTTP", async () => {
+    assert.equal(await askOnce(third, "GET old/2"), `OK ${LINES[0]}`);
+    const request = "GET /v1/topics/old/messages?partition=1&offset=1234&count=1";
+    const { messages } = await askHttp<{ messages: { value: string }[] }>(port, request);
+    assert.equal(messages[0]!.value, LINES[1234]);
+  });
+  await step("a restore serves without a download, and the old folder may go", async () => {
+    const { dataDir, environment = {} } = running.nodes[0]!.options;
+    const restore = (...flags: string[]) =>
+      walrus(["restore", "--from", environment["WALRUS_BUCKET"]!, ...flags], environment);
+    await until("the backup has all", async () => /21,000/.test((await restore("--dry-run")).out));
+    const { id } = await askHttp<Cluster>(port, "GET /v1/cluster");
+    await loseAllDisks(running);
+    const { code, error, out } = await restore("--data-dir", dataDir, "--download", "needed");
+    assert.equal(code, 0, out + error);
+    assert.match(out, /MB of older messages stay in the bucket/);
+    await running.restart();
+    await mustReadAll(third);
+    await until(
+      "the objects are copied",
+      async () => /needs no folder/.test(await tieredStorageOf(running)),
+    );
+    assert.match(await tieredStorageOf(running), /segments .* are only in the bucket/);
+    await removeFolder?.(id);
+  });
+  await step("without the limit they come back", async () => {
+    assert.equal(await askOnce(port, "REGISTER old local_retention_bytes=-2"), "OK");
+    await until(
+      "check says so",
+      async () => /^all segments are on the disks/m.test(await tieredStorageOf(running)),
+    );
+  });
+}
+
+Deno.test({
+  ...skippable("Old data goes to a directory, and comes back", noKcat),
+  fn: async (t) => {
+    const folder = await Deno.makeTempDir({ prefix: "walrus-bucket-" });
+    await withCluster({ ...QUICK, WALRUS_BUCKET: `file://${folder}` }, async (running) => {
+      await thereAndBack(t, running, (id) => Deno.remove(`${folder}/${id}`, { recursive: true }));
+      await killAll(running.nodes);
+      await Deno.remove(folder, { recursive: true });
+      await running.restart();
+      await mustReadAll(running.clientPorts[0]!);
+    }).finally(() => Deno.remove(folder, { recursive: true }).catch(() => {}));
+  },
+});
+
+Deno.test({
+  ...skippable("Old data goes to S3, and comes back", noKcat ?? whyNoS3Server()),
+  fn: async (t) => {
+    await using s3 = await startS3Server();
+    const environment = { ...QUICK, ...s3.environment, WALRUS_BUCKET: "s3://backups/old" };
+    await withCluster(environment, (running) => thereAndBack(t, running));
+  },
+});

@@ -1,0 +1,199 @@
+/**
+ * Damages the bucket of a cluster at random while clients work: objects are deleted, changed or replaced, the bucket is
+ * emptied or rolled back, and a clone of the machines writes to it. Whenever `check` passes, a restore must give all that
+ * it promises, with the checks of the scenario `bucket`.
+ *
+ * `check` speaks for the time of its last cycle and its last verification. So after each damage one of two things must
+ * happen in time: `check` fails, or both have happened again. Restores then follow at the first instant at which `check`
+ * passes. Only the loss of an offloaded segment may keep it from passing again.
+ *
+ * `WALRUS_TEST_EFFORT=20` runs more seeds, and `--filter "seed 7:"` replays one of them.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import { sleep } from "../../../world/mod.ts";
+import { keyedBatch } from "../../helpers/records/mod.ts";
+import { testEffort } from "../../helpers/world/time_budget.ts";
+import { SeededRandom, type SimObject } from "../world/mod.ts";
+import { BackedUpSite } from "./backed_up_site.ts";
+import { ORDERS } from "./clients.ts";
+import { drawBucketShape } from "./shape.ts";
+import { BrokenPromiseError, Site } from "./site.ts";
+
+const SEEDS = Math.ceil(6 * testEffort());
+const HARMS_PER_SEED = 3;
+const EVERY_MS = 250;
+/** The status needs some time from the planner to the other nodes, milliseconds. */
+const STATUS_LAG_MS = 50;
+
+/** A cluster, and what happens to its bucket. */
+class HarmedSite extends BackedUpSite {
+  readonly #random: SeededRandom;
+  readonly #clones: Site[] = [];
+  /** Whether the object of an offloaded segment may be lost. */
+  readonly #hasLocalRetention: boolean;
+  /** The object that `check` tells the operator to delete. */
+  #replaced: string | undefined;
+
+  constructor(seed: number) {
+    const random = new SeededRandom(`damage ${seed}`);
+    const drawn = drawBucketShape(random.fork("shape"), "briefBucket");
+    const sweepEveryMs = random.pick([700, 1e9]);
+    super({
+      random,
+      shape: {
+        ...drawn,
+        clockRates: [],
+        thinkMsMax: 500,
+        bucket: { everyMs: EVERY_MS, keepMs: 600 },
+        bucketBounds: {
+          ...drawn.bucketBounds,
+          silentMs: 60_000,
+          cycleMsMax: 1000,
+          sweepEveryMs,
+          // The sample is the whole backup.
+          sampleObjectsMax: Infinity,
+        },
+      },
+    });
+    this.#random = random.fork("harms");
+    this.#hasLocalRetention = random.chance(0.3);
+    this.bucket.hasCreateOnly = random.chance(0.7);
+    this.bucket.latencyMs = { min: 0.1, max: 1 };
+  }
+
+  async play(seed: number): Promise<void> {
+    const harms = [
+      () => this.#harmSome(() => undefined),
+      () => this.#harmSome((object) => this.#changed(object)),
+      () => this.#rollBack(),
+      () => this.#startClone(),
+      () => this.bucket.names().forEach((name) => this.harm(name, undefined)),
+      () => this.#harmSome(() => this.#random.pick([...this.bucket.objects.values()])),
+    ];
+    await this.begin({ hasLocalRetention: this.#hasLocalRetention });
+    this.clients.start();
+    for (let count = 0; count < HARMS_PER_SEED; count++) {
+      await this.wait(this.#random.between(500, 1500));
+      // Six seeds have each kind first.
+      await (count === 0 ? harms[seed % harms.length]! : this.#random.pick(harms))();
+      if (this.#random.chance(0.3)) this.#restartOne();
+      if (!await this.#restoreWhenCheckPasses()) return;
+    }
+  }
+
+  override end(): void {
+    super.end();
+    for (const clone of this.#clones.splice(0)) clone.end();
+  }
+
+  /** Returns false if `check` fails for good. */
+  async #restoreWhenCheckPasses(): Promise<boolean> {
+    let harmedMs = this.clock.nowMs();
+    const sinceMs = (ageMs: number) => this.clock.nowMs() - ageMs - STATUS_LAG_MS;
+    const passes = () => {
+      const { backupLagMs, isVerified, unverifiedMs } = this.backup;
+      return isVerified && sinceMs(Math.max(backupLagMs, unverifiedMs)) > harmedMs &&
+        this.backupProblems().length === 0;
+    };
+    const says = (text: RegExp) => this.backupProblems().some((line) => text.test(line));
+    for (let moves = 0; !passes(); await this.wait(20)) {
+      const waitedMs = this.clock.nowMs() - harmedMs;
+      const isLost = says(/no disk has/) ||
+        (moves > 0 && waitedMs > 2000 && says(/lacks the folder/));
+      if (isLost) {
+        assert.ok(this.#hasLocalRetention, `${this.backupProblems()}`);
+        return false;
+      }
+      const [, replaced] = /(\S+) was replaced/.exec(this.backup.damage ?? "") ?? [];
+      if (replaced !== undefined && this.#replaced !== replaced) this.harm(replaced, undefined);
+      this.#replaced = replaced;
+      if (says(/has stopped/) || (waitedMs > 2000 && says(/lacks the folder/))) {
+        assert.ok(++moves <= 2, `${this.backupProblems()}`);
+        await this.moveBackup();
+        harmedMs = this.clock.nowMs();
+        await this.wait(EVERY_MS);
+      }
+      assert.ok(
+        waitedMs < 60_000,
+        `check says "${this.backupProblems()}": ${JSON.stringify(this.backup)}`,
+      );
+    }
+    assert.ok(await this.restore({ sinceMs: sinceMs(this.backup.backupLagMs) }), "no restore point");
+    return true;
+  }
+
+  /** Harms one object, or a share of all, or all of one kind. */
+  #harmSome(change: (object: SimObject) => SimObject | undefined): void {
+    const random = this.#random,
+      kind = random.pick(["", "", "tail/", "segments/", "me", "claims/"]);
+    const names = this.bucket.names(`${this.folder}/${kind}`), share = random.pick([0.1, 0.4, 1]);
+    for (const name of names.filter(() => random.chance(share))) {
+      const object = change(this.bucket.objects.get(name)!);
+      this.harm(
+        name,
+        object && { ...object, modifiedMs: this.bucket.objects.get(name)!.modifiedMs },
+      );
+    }
+  }
+
+  /** Flips a bit, or cuts the object. */
+  #changed(object: SimObject): SimObject {
+    const bytes = object.bytes.slice(), at = this.#random.below(Math.max(1, bytes.length));
+    if (this.#random.chance(0.3)) return { ...object, bytes: bytes.slice(0, at) };
+    if (bytes.length > 0) bytes[at]! ^= 1 << this.#random.below(8);
+    return { ...object, bytes };
+  }
+
+  #rollBack(): void {
+    const old = new Map<string, SimObject | undefined>();
+    const count = this.#random.below(this.changes.length);
+    for (const { name, object } of this.changes.slice(0, count)) old.set(name, object);
+    for (const name of new Set([...old.keys(), ...this.bucket.names()])) {
+      if (old.get(name) !== this.bucket.objects.get(name)) this.harm(name, old.get(name));
+    }
+  }
+
+  /** The clone has other orders at the same offsets. It keeps running. */
+  async #startClone(): Promise<void> {
+    const random = this.#random.fork(`clone ${this.changes.length}`);
+    const clone = new Site({ random, shape: this.shape, cloneOf: this });
+    this.copyDrives()(clone);
+    this.#clones.push(clone);
+    // Either of them may reach the bucket first.
+    const late = random.pick(["clone", "n", "nobody"]);
+    this.bucket.intercept = ({ from }) => from.startsWith(late) ? "refused" : undefined;
+    for (const machine of clone.machines) machine.start();
+    const write = async () => {
+      for (let left = 8; left > 0; left--, await sleep(this.clock, 100)) {
+        const batch = keyedBatch([{ key: "clone", value: "clone" }]);
+        await clone.insist(random, (broker) => broker.openAppends().append(ORDERS, batch));
+      }
+    };
+    await this.settle("the clone writes", write());
+    this.bucket.intercept = () => undefined;
+    await this.wait(2 * EVERY_MS);
+  }
+
+  #restartOne(): void {
+    const machine = this.#random.pick(this.machines);
+    machine.kill();
+    machine.start();
+  }
+}
+
+for (let seed = 0; seed < SEEDS; seed++) {
+  Deno.test(`Random damage, seed ${seed}: whenever check passes, a restore is whole`, async () => {
+    const site = new HarmedSite(seed);
+    try {
+      await site.play(seed);
+    } catch (error) {
+      if (!(error instanceof BrokenPromiseError)) throw error;
+    } finally {
+      site.end();
+    }
+    assert.ok(site.problems.length === 0, site.problems.join("\n"));
+  });
+}

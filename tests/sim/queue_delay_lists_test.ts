@@ -1,0 +1,187 @@
+/**
+ * The lists of delayed messages, in one situation each. In the simulation three delayed messages become a list, and two lists
+ * are merged.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import { writeVarint } from "../../server/common/mod.ts";
+import { DELAY_MS_MAX, WAITING_MAX } from "../../server/features/queues/mod.ts";
+import { ByteWriter } from "../../world/mod.ts";
+import { ENTRIES_PER_SEGMENT, STEP_MS_MAX } from "./directed_cluster.ts";
+import { DiskCorruption } from "./disk_corruption.ts";
+import { QUEUE, setUp } from "./queues/directed.ts";
+import { readAll } from "./queues/storage.ts";
+import { SeededRandom } from "./world/mod.ts";
+
+const LATER_MS = 40_000;
+
+type Cluster = Awaited<ReturnType<typeof setUp>>;
+
+/** Offsets 0 to 3 fill the first segment. Their list is in the second, which gets no message. */
+async function listInEmptySegment({ clock, delay, take, wait }: Cluster): Promise<number> {
+  const dueMs = Math.round(clock.wallMs()) + LATER_MS;
+  await delay(LATER_MS, LATER_MS + 1, LATER_MS + 2, LATER_MS + 3);
+  await wait(100);
+  assert.deepEqual(await take("a"), []);
+  await wait(100);
+  return dueMs;
+}
+
+/** The next leader writes a record of the queues, and no message. */
+async function changeLeader(cluster: Cluster, how: "kill" | "stop"): Promise<void> {
+  const { call, clock, leader, wait } = cluster, old = leader();
+  old[how]();
+  await clock.runUntil(() => old.state === "off", { maxMs: STEP_MS_MAX });
+  await wait(2500);
+  old.start();
+  await wait(2500);
+  const other = { queue: "other", topic: "t" };
+  await call(({ queues }) => queues.create(other, { isShareGroup: false }));
+  await call(({ queues }) => queues.reset({ ...other, partition: 0 }, 0));
+}
+
+Deno.test("A segment without messages stays while a list in it is in use, and no longer", async () => {
+  const cluster = await setUp("quiet partition");
+  const { finish, partition, report, say, take, wait } = cluster;
+  await listInEmptySegment(cluster);
+  for (const how of ["kill", "stop", "kill"] as const) await changeLeader(cluster, how);
+  assert.equal(partition().listsFrom, 2);
+  assert.deepEqual([await take("a"), (await report()).delayed], [[], 4]);
+  await wait(LATER_MS);
+  // A take that has some doesn't wait for the next part.
+  assert.deepEqual([...await take("a"), ...await take("a")], [0, 1, 2, 3]);
+  assert.ok(await say("a", "accept", 0, 4));
+  await changeLeader(cluster, "stop");
+  assert.deepEqual([partition().listsFrom, partition().segments.length], [null, 3]);
+  finish();
+});
+
+Deno.test("Compaction carries a list forward, and its jobs come once and on time", async () => {
+  const cluster = await setUp(
+    "lists compacted",
+    "cleanup_policy=compact min_cleanable_dirty_ratio=0",
+  );
+  const { finish, leader, partition, put, report, say, take, wait } = cluster;
+  await listInEmptySegment(cluster);
+  await put(1);
+  assert.deepEqual([await take("a"), await say("a", "accept", 4)], [[4], true]);
+  await put(3 * ENTRIES_PER_SEGMENT - 1, "key");
+  await wait(10_000);
+  assert.equal(partition().compaction.cleanedBefore, 16);
+  assert.deepEqual([await take("a"), await say("a", "accept", 15)], [[15], true]);
+  leader().kill();
+  await wait(5000);
+  assert.deepEqual(await take("a"), []);
+  await wait(LATER_MS);
+  assert.deepEqual([...await take("a"), ...await take("a")], [0, 1, 2, 3]);
+  assert.equal((await report()).lost, 0);
+  finish();
+});
+
+Deno.test("A list doesn't postpone max.compaction.lag.ms in a quiet partition", async () => {
+  const cluster = await setUp("lists quiet", "cleanup_policy=compact max_compaction_lag_ms=1000");
+  const { finish, partition, put, take, wait } = cluster;
+  await listInEmptySegment(cluster);
+  await put(2, "key");
+  await wait(5000);
+  assert.deepEqual(await readAll(cluster), [0, 1, 2, 3, 5]);
+  const { generation } = partition().compaction;
+  await wait(LATER_MS);
+  assert.equal(partition().compaction.generation, generation);
+  assert.deepEqual([...await take("a"), ...await take("a")].sort(), [0, 1, 2, 3, 5]);
+  finish();
+});
+
+Deno.test("What is trimmed while it is in a list counts as lost, with its list or at its date", async () => {
+  const cluster = await setUp("lists trimmed");
+  const { call, finish, partition, put, report, say, take, wait } = cluster;
+  await listInEmptySegment(cluster);
+  await call((broker) => broker.deleteRecords("t", 2));
+  await wait(LATER_MS);
+  assert.deepEqual([await take("a"), (await report()).lost], [[2, 3], 2]);
+  await cluster.delay(LATER_MS, LATER_MS, LATER_MS);
+  assert.deepEqual(await take("a"), []);
+  await put(2 * ENTRIES_PER_SEGMENT);
+  assert.equal((await take("a")).length, 8);
+  assert.ok(await say("a", "accept", 7, 15));
+  await call((broker) => broker.deleteRecords("t", 15));
+  await wait(2000);
+  assert.ok(partition().segments[0]!.number > 2);
+  const { delayed, lost } = await report();
+  assert.deepEqual({ delayed, lost }, { delayed: 0, lost: 5 });
+  finish();
+});
+
+Deno.test("A list that can't be read stops only lists, and one that is corrupt everywhere is lost", async () => {
+  const cluster = await setUp("lists corrupt");
+  const { clock, leader, machines, put, report, take, wait } = cluster;
+  const dueMs = await listInEmptySegment(cluster);
+  await changeLeader(cluster, "stop");
+  await wait(5000);
+  // Only the part has the date with its offset, length and attempts.
+  const entry = new ByteWriter();
+  for (const number of [dueMs, 0, 1, 0]) writeVarint(entry, number);
+  for (const machine of machines) {
+    assert.ok(new DiskCorruption(new SeededRandom("rot")).flipIn(machine, entry.view));
+  }
+  const away = machines.find((machine) => machine !== leader())!;
+  away.kill();
+  assert.deepEqual(await take("a"), []);
+  await wait(dueMs - clock.wallMs() + 5000);
+  await put(1);
+  assert.deepEqual(await take("a"), [4]);
+  assert.match((await report()).problem!, /delayed messages can't be read/);
+  away.start();
+  await wait(10_000);
+  const got = await take("a"), { delayed, lost, problem } = await report();
+  assert.deepEqual([lost > 0, got.length + lost, delayed, problem], [true, 4, 0, null]);
+  for (const machine of machines) machine.kill();
+});
+
+Deno.test("A list that a full disk has refused is written again, and no other one until there is room", async () => {
+  const { call, delay, finish, machines: [machine], put, report, take, wait } = await setUp(
+    "lists full",
+    "",
+    { nodes: 1 },
+  );
+  await call(({ queues }) => queues.create(QUEUE, { isShareGroup: false }));
+  // Their lists are longer than what the store's files have free. Each has one that is due soon.
+  const count = 4 * WAITING_MAX;
+  await delay(
+    ...Array.from({ length: count }, (_, at) => at % 1000 === 0 ? LATER_MS : 10 * LATER_MS + at),
+  );
+  await wait(100);
+  machine!.drive.capacityBytes = 0;
+  assert.deepEqual(await take("a"), []);
+  await wait(2000);
+  assert.deepEqual(await take("a"), []);
+  assert.ok((await report()).isFull);
+  machine!.drive.capacityBytes = Infinity;
+  await wait(3000);
+  await put(1);
+  assert.deepEqual(await take("a"), [count]);
+  await wait(3000);
+  machine!.kill();
+  machine!.start();
+  await wait(LATER_MS);
+  const got: number[] = [];
+  for (let some; (some = await take("b")).length > 0; await wait(10)) got.push(...some);
+  const soon = Array.from({ length: count / 1000 + 1 }, (_, at) => 1000 * at);
+  assert.deepEqual([got.sort((a, b) => a - b), (await report()).lost], [soon, 0]);
+  finish();
+});
+
+Deno.test("A report says when retention ends before a date, and when a date is impossible", async () => {
+  const { ask, delay, finish, report, take } = await setUp("dates", "retention_ms=30000");
+  await delay(LATER_MS);
+  assert.deepEqual(await take("a"), []);
+  assert.match((await report()).problem!, /retention\.ms=30000 lets them be deleted/);
+  assert.equal(await ask("REGISTER t retention_ms=50000"), "OK");
+  assert.equal((await report()).problem, null);
+  await delay(2 * DELAY_MS_MAX);
+  assert.deepEqual(await take("a"), []);
+  assert.match((await report()).problem!, /more than a year ahead/);
+  finish();
+});
