@@ -24,7 +24,14 @@ import { BufferedOutput } from "./dump.ts";
 import { alignedTable, counted, grouped } from "./shell/cluster_view.ts";
 import { type FormatFlags, messagePrinter } from "./shell/message_format.ts";
 import type { BackupFlags, RestoreFlags, RestoreParts } from "./restore_command.ts";
-import { bytesText, lossesOf, restorePointLine, notesOf, offerOf, withPlan } from "./opened_backup.ts";
+import {
+  bytesText,
+  lossesOf,
+  notesOf,
+  offerOf,
+  restorePointLine,
+  withPlan,
+} from "./opened_backup.ts";
 import { withProgress } from "./download_progress.ts";
 
 /** Says what a restore would bring back. It reads lists and indexes, and no messages. Returns the exit code. */
@@ -140,12 +147,16 @@ export async function readPartitions(
         holes.push({ partition, firstOffset: end, endOffset: offset });
       }
     };
-    await readCommitted(plan, { segments: wantedOf(planned), deleteRecordsOffset }, async (records) => {
-      skipTo(records.firstOffset);
-      end = records.firstOffset + records.count;
-      await take(planned, records);
-      onProgress?.(done + bytes * (end - start) / (endOffset - start));
-    });
+    await readCommitted(
+      plan,
+      { segments: wantedOf(planned), deleteRecordsOffset },
+      async (records) => {
+        skipTo(records.firstOffset);
+        end = records.firstOffset + records.count;
+        await take(planned, records);
+        onProgress?.(done + bytes * (end - start) / (endOffset - start));
+      },
+    );
     skipTo(endOffset);
     done += bytes;
   }

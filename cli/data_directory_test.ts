@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { openDisk } from "../storage/disk/mod.ts";
 import { openLogStore } from "../storage/mod.ts";
 import { RealClock, RealRandom } from "../world/real/mod.ts";
-import { restrictPermissions, prepareDataDirectory } from "./data_directory.ts";
+import { prepareDataDirectory, restrictPermissions } from "./data_directory.ts";
 import { silentLogger } from "../world/mod.ts";
 import { inFolder } from "../tests/helpers/world/mod.ts";
 

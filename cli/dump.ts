@@ -22,9 +22,9 @@ import { logNameOf } from "../storage/library/mod.ts";
 import {
   COLD_LIST_NAME,
   type EntryVisitor,
-  type VisitedEntry,
   type VerifyReport,
   verifyStore,
+  type VisitedEntry,
 } from "../storage/mod.ts";
 import { openDisk } from "../storage/disk/mod.ts";
 import { RealClock } from "../world/real/mod.ts";

@@ -26,7 +26,8 @@ async function dump(topic: string, flags: DumpFlags): Promise<Dumped> {
   const paint = painterFor(false);
   const code = await runDump(topic, flags, {
     isTerminal: false,
-    ...{ paint, paintError: paint },
+    paint,
+    paintError: paint,
     out: (text) => void (out += text),
     outBytes: (bytes) => void (out += new TextDecoder().decode(bytes)),
     error: (text) => void (error += text),

@@ -71,7 +71,8 @@ export class GarbageCollector {
     if (this.#begunMs !== null) this.#isNearLimit = false;
     this.#begunMs = performance.now();
     const { external, heapTotal, heapUsed } = Deno.memoryUsage();
-    const headroomBytes = HEAP_LIMITS_MAX * getHeapStatistics().heap_size_limit - heapTotal - external;
+    const headroomBytes = HEAP_LIMITS_MAX * getHeapStatistics().heap_size_limit - heapTotal -
+      external;
     const neededBytes = this.#isNearLimit
       ? SAFE_GROWTH * (heapUsed + external)
       : MARKING_GROWTH.factor * heapUsed + MARKING_GROWTH.bytes;

@@ -319,8 +319,10 @@ testCli("walrus cli put appends a file as lines, records, or one message", async
     strictEqual((await cli("put", "t", "--", "--file")).out, "OK partition 0, offset 5\n");
     const { out } = await cli("get", "t", "--all", "--json");
     deepStrictEqual(out.trimEnd().split("\n").map((line) => JSON.parse(line).text), [
-      ...["one", "two\0three"],
-      ...["one\ntwo", "three\n"],
+      "one",
+      "two\0three",
+      "one\ntwo",
+      "three\n",
       "one\ntwo\0three\n",
       "--file",
     ]);

@@ -12,7 +12,7 @@ import { RecordBatchBuilder, RecordReader } from "../storage/mod.ts";
 import { accessOf, EXIT, type Output, OWNER_SOCKET_ADDRESS, passwordPrompt } from "./common/mod.ts";
 import { readPartitions } from "./backup_inspection.ts";
 import type { RestoreFlags, RestoreParts } from "./restore_command.ts";
-import { lossesOf, restorePointLine, notesOf, offerOf, withPlan } from "./opened_backup.ts";
+import { lossesOf, notesOf, offerOf, restorePointLine, withPlan } from "./opened_backup.ts";
 import { withProgress } from "./download_progress.ts";
 
 /** The last request waits for thousands of logs and for metadata. Milliseconds. */

@@ -21,9 +21,9 @@ import {
   bytesText,
   durationText,
   lossesOf,
-  restorePointLine,
   notesOf,
   offerOf,
+  restorePointLine,
   withPlan,
 } from "./opened_backup.ts";
 import { withProgress } from "./download_progress.ts";

@@ -44,7 +44,7 @@ import { chooseMemoryBytes, readMemoryLimits } from "./memory_limit.ts";
 import { GarbageCollector } from "./garbage_collector.ts";
 import { watchMemory } from "./memory_watch.ts";
 import { watchOldGarbage } from "./old_garbage.ts";
-import { restrictPermissions, prepareDataDirectory, volumeOf } from "./data_directory.ts";
+import { prepareDataDirectory, restrictPermissions, volumeOf } from "./data_directory.ts";
 import { firstSteps } from "./first_steps.ts";
 import { type ProcessSignals, StopRequest } from "./process_signals.ts";
 import { RELOAD_JOB, type ReloadedFile, reloadFiles } from "./reloaded_files.ts";

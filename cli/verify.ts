@@ -4,7 +4,12 @@
  * @module
  */
 
-import { COLD_LIST_NAME, preserveDirectoryAdvice, type VerifyReport, verifyStore } from "../storage/mod.ts";
+import {
+  COLD_LIST_NAME,
+  preserveDirectoryAdvice,
+  type VerifyReport,
+  verifyStore,
+} from "../storage/mod.ts";
 import { openDisk } from "../storage/disk/mod.ts";
 import { RealClock } from "../world/real/mod.ts";
 import { EXIT, FailureError, type Output } from "./common/mod.ts";

@@ -13,7 +13,13 @@ import type { HttpRequest, HttpTransport } from "./http_transport.ts";
 import type { Job } from "./job.ts";
 import { emptyReport, type QueueOptions, type WorkerReport } from "./queue_options.ts";
 import { QueueRequests, REQUEST_JOBS_MAX } from "./queue_requests.ts";
-import type { DeadLetter, SeekChange, SeekOptions, SeekPosition, RedriveResult } from "./queue_types.ts";
+import type {
+  DeadLetter,
+  RedriveResult,
+  SeekChange,
+  SeekOptions,
+  SeekPosition,
+} from "./queue_types.ts";
 import { QueueWorker } from "./queue_worker.ts";
 import type { RunningWorkers } from "./running_workers.ts";
 

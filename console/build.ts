@@ -60,8 +60,14 @@ async function build(): Promise<void> {
   try {
     const { stderr, success } = await new Deno.Command(Deno.execPath(), {
       args: [
-        ...["bundle", "-q", "--frozen", "--platform=browser", "--minify"],
-        ...["--outdir", folder, ENTRY],
+        "bundle",
+        "-q",
+        "--frozen",
+        "--platform=browser",
+        "--minify",
+        "--outdir",
+        folder,
+        ENTRY,
       ],
       cwd: CONSOLE,
       stdin: "null",

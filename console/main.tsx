@@ -48,13 +48,18 @@ function Console(): JSX.Element {
   const mayLogIn = session.value !== null && user === null && !isAdministrator;
   return (
     <Shell
-      {...{ cluster, place, user }}
+      cluster={cluster}
+      place={place}
+      user={user}
       title={name ?? place}
       onLogIn={mayLogIn ? () => setLoggingIn(true) : null}
       onLogOut={logOut}
     >
       <Page
-        {...{ cluster, name, part, place }}
+        cluster={cluster}
+        name={name}
+        part={part}
+        place={place}
         canDescribeAll={session.value === null || isAdministrator}
       />
     </Shell>

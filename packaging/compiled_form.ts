@@ -67,8 +67,17 @@ export async function buildCompiledForm(
   try {
     const compiled = await run(Deno.execPath(), {
       args: [
-        ...["compile", "-q", "-A", "--no-check", "--no-config", "--no-lock", "--no-remote"],
-        ...["--include", `${folder}/${shimBeside}`, "-o", temporary],
+        "compile",
+        "-q",
+        "-A",
+        "--no-check",
+        "--no-config",
+        "--no-lock",
+        "--no-remote",
+        "--include",
+        `${folder}/${shimBeside}`,
+        "-o",
+        temporary,
         `${folder}/${program[0]!.name}`,
       ],
       timeoutMs: COMPILE_TIMEOUT_MS,

@@ -182,8 +182,14 @@ executableTest("The executable compacts a topic on a thread of its own", async (
   const [raft, client] = findFreePorts(2);
   const env = { ...place.env, WALRUS_MAX_SEGMENT_ENTRIES: "2" };
   const node = await startNode({ ...place, env }, [
-    ...["--node-id", "1", "--data-dir", `${place.folder}/data`],
-    ...["--raft-port", `${raft}`, "--client-port", `${client}`],
+    "--node-id",
+    "1",
+    "--data-dir",
+    `${place.folder}/data`,
+    "--raft-port",
+    `${raft}`,
+    "--client-port",
+    `${client}`,
   ]);
   const ask = async (path: string, body?: unknown) => {
     const headers = { "content-type": "application/json" };
@@ -224,7 +230,10 @@ executableTest("The executable signs requests to S3 with keys from AWS' library"
   await Deno.writeTextFile(env.AWS_SHARED_CREDENTIALS_FILE, keys);
   const node = await startNode({ ...place, env }, [
     ...["--node-id", "1", "--data-dir", `${place.folder}/data`, "--bucket", "s3://backups"],
-    ...["--raft-port", `${raft}`, "--client-port", `${client}`],
+    "--raft-port",
+    `${raft}`,
+    "--client-port",
+    `${client}`,
   ]);
   const timer = setTimeout(() => signed.resolve(node.lines.join("\n")), START_TIMEOUT_MS);
   try {

@@ -52,8 +52,17 @@ async function archive(name: string): Promise<string> {
   const file = `${name}.tar.gz`;
   const made = await run("tar", {
     args: [
-      ...["--sort=name", "--owner=0", "--group=0", "--numeric-owner", "--mtime=@0"],
-      ...["-C", DIST, "--use-compress-program=gzip -n", "-cf", `${DIST}/${file}`, name],
+      "--sort=name",
+      "--owner=0",
+      "--group=0",
+      "--numeric-owner",
+      "--mtime=@0",
+      "-C",
+      DIST,
+      "--use-compress-program=gzip -n",
+      "-cf",
+      `${DIST}/${file}`,
+      name,
     ],
     timeoutMs: TAR_TIMEOUT_MS,
   });

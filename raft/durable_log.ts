@@ -30,10 +30,10 @@ import {
 } from "../world/mod.ts";
 import {
   DiskFullError,
-  preserveDirectoryAdvice,
   type Log,
   LogClosedError,
   type LogStore,
+  preserveDirectoryAdvice,
   type RecordBatch,
   RecordBatchBuilder,
   RecordReader,
@@ -63,7 +63,10 @@ const RECORDS = {
    * void.
    */
   marker: struct({
-    ...{ installed: bool, index: u64, term: u64, totalBytes: u64 },
+    installed: bool,
+    index: u64,
+    term: u64,
+    totalBytes: u64,
     config: CONFIGURATION,
   }),
 };

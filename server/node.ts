@@ -5,7 +5,7 @@
  */
 
 import { RAFT_LOG_NAME, RaftNode, RaftRollbackError } from "../raft/mod.ts";
-import { crc32cByTables, preserveDirectoryAdvice, type LogStore } from "../storage/mod.ts";
+import { crc32cByTables, type LogStore, preserveDirectoryAdvice } from "../storage/mod.ts";
 import {
   type Address,
   formatAddress,
@@ -21,11 +21,12 @@ import { type Broker, localReadsOnlyBroker, unavailableBroker } from "./broker/m
 import {
   BackgroundJobs,
   checkConfig,
-  DirectoryRejectedError,
   CLIENT_DRAIN_TIMEOUT_MS,
+  DirectoryRejectedError,
   DRAIN_TIMEOUT_MS,
   HANDOVER_TIMEOUT_MS,
   LAST_HANDOVER_TIMEOUT_MS,
+  LoginThrottle,
   membersOf,
   MemoryBudget,
   type NodeConfig,
@@ -34,7 +35,6 @@ import {
   RequestBugs,
   wireMessage,
   withLimit,
-  LoginThrottle,
 } from "./common/mod.ts";
 import { NodeEpochHistory } from "./cluster/membership/node_epoch_history.ts";
 import { type Identity, type IdentityFile, openIdentity } from "./cluster/membership/identity.ts";
@@ -454,7 +454,10 @@ class RunningNode implements Node {
           self: { nodeId: this.nodeId, addresses: this.#clientAddresses },
         }, this.#shareSessions),
         http: openHttp({
-          ...{ crc32c, loadConsole, maxFrameBytes, unpacking: this.#unpacking },
+          crc32c,
+          loadConsole,
+          maxFrameBytes,
+          unpacking: this.#unpacking,
           hasPublicMetrics: this.#config.hasPublicMetrics ?? false,
           reports: () => this.#broker,
           isEncrypted: this.#world.network.isEncrypted ?? false,
@@ -499,7 +502,9 @@ class RunningNode implements Node {
   readonly #admit: ConstructorParameters<typeof Peers>[0]["admit"] = (hello, side) => {
     const { clusterId, incarnation } = this.#identity;
     const view = {
-      ...{ clusterId, incarnation, nodeId: this.nodeId },
+      clusterId,
+      incarnation,
+      nodeId: this.nodeId,
       metadata: this.#machine.state,
       isConnected: ({ id, nodeEpoch }: NodeInfo) =>
         this.#rpcServer?.hasStreamOf(id, nodeEpoch) || this.#peers?.isConnectedTo(id, nodeEpoch) ||

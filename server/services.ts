@@ -51,7 +51,10 @@ import {
   segmentOf,
   serveMetadata,
 } from "./metadata/mod.ts";
-import { AvailabilityAnnouncer, serveAvailability } from "./cluster/membership/availability_announcer.ts";
+import {
+  AvailabilityAnnouncer,
+  serveAvailability,
+} from "./cluster/membership/availability_announcer.ts";
 import { type Endpoints, type Peers, PROTOCOL_VERSION, type RpcServer } from "./rpc/mod.ts";
 import {
   FailureDetector,
@@ -72,10 +75,10 @@ import {
 } from "./partitions/mod.ts";
 import {
   ForwardedTakes,
-  PendingMessageMemory,
   LeaderQueues,
   MemberIsolation,
   NodeLists,
+  PendingMessageMemory,
   QueueMeter,
   Queues,
   serveQueues,
@@ -86,9 +89,9 @@ import { Housekeeping, Repair, Scrub } from "./cluster/repair/mod.ts";
 import {
   AppendMeter,
   DiskSpace,
-  LeadershipChecks,
   Failover,
   Fences,
+  LeadershipChecks,
   Leases,
   ProducerBudget,
   recoveryLink,
@@ -184,11 +187,22 @@ export class Services {
     const state = () => metadata.state;
     const nodeId = self.id, clusterId = identity.clusterId!;
     const liveness = this.liveness = new Liveness({
-      ...{ nodeId, metadata: state, peers, raft, unavailableNodes, clock, config },
+      nodeId,
+      metadata: state,
+      peers,
+      raft,
+      unavailableNodes,
+      clock,
+      config,
       own: this.availability,
     });
     const detector = this.detector = new FailureDetector({
-      ...{ nodeId, metadata: state, peers, raft, clock, config },
+      nodeId,
+      metadata: state,
+      peers,
+      raft,
+      clock,
+      config,
       onNodeDown: (peer) => {
         logger.log("info", "a majority finds a node's port closed: taking over from it", { peer });
         this.#failover.checkNow();
@@ -202,7 +216,9 @@ export class Services {
     const placer = new Placer({ metadata: state, liveness, volumes });
     const topology = () => placer.topology();
     this.raftLeadership = new RaftLeadership({
-      ...{ nodeId, raft, clock },
+      nodeId,
+      raft,
+      clock,
       availableNodes: () => liveness.availableNodes(),
     });
     const leases = this.#leases = new Leases({
@@ -220,7 +236,12 @@ export class Services {
     const room = new DiskSpace({ store, clock, availability: this.availability, logger });
     const guard = this.#bucketGuard = bucket && new bucket.BucketGuard({
       random,
-      ...{ store: world.objectStore!, clusterId, self, metadata, clock, logger },
+      store: world.objectStore!,
+      clusterId,
+      self,
+      metadata,
+      clock,
+      logger,
       isLive: (node) => liveness.isLive(node),
       everyMs: config.bucket!.everyMs,
     });
@@ -302,7 +323,12 @@ export class Services {
     }, { replicas, fences, jobs });
     const routes: Routes = new Routes({
       random,
-      ...{ nodeId, clusterId, metadata, segments, peers, clock },
+      nodeId,
+      clusterId,
+      metadata,
+      segments,
+      peers,
+      clock,
       unpacking: parts.unpacking,
       memory: parts.memory,
       cache,
@@ -312,7 +338,10 @@ export class Services {
     const zoneParts = { routes, isAvailable: (node: number) => available.value.has(node) };
     const watermarkWatcher = this.#watermarkWatcher = new WatermarkWatcher(routes, clock);
     this.#takeovers = new Takeovers({
-      ...{ clock, metadata, peers, watermarkWatcher },
+      clock,
+      metadata,
+      peers,
+      watermarkWatcher,
       isLeaving: (id) => !liveness.isLive(id) || unavailableNodes.has(machine.state.nodes.get(id)!),
     });
     const queueClock = new GuardedClock(clock, { bugs: parts.bugs, part: "queues", random });
@@ -382,9 +411,21 @@ export class Services {
       isLost: (node) => liveness.isLost(node),
     });
     this.#backup = bucket && new bucket.Backup({
-      ...{ ...objects, nodeId, raft, peers, machine, metadata, segments, clock, logger },
-      ...{ config: config.bucket!, bounds: config.bounds?.bucket },
-      ...{ clusterId, nodeEpoch: self.nodeEpoch, logs: store, meter },
+      ...objects,
+      nodeId,
+      raft,
+      peers,
+      machine,
+      metadata,
+      segments,
+      clock,
+      logger,
+      config: config.bucket!,
+      bounds: config.bounds?.bucket,
+      clusterId,
+      nodeEpoch: self.nodeEpoch,
+      logs: store,
+      meter,
       buildObject: guard!.guarded(
         world.buildObject ??
           bucket.objectBuilderOf({
@@ -402,7 +443,12 @@ export class Services {
       isDiskFull: () => this.availability.isDiskFull,
     });
     this.#tiers = bucket && new bucket.Tiers({
-      ...{ ...objects, clusterId, metadata, segments, clock, logger },
+      ...objects,
+      clusterId,
+      metadata,
+      segments,
+      clock,
+      logger,
       jobs,
       digest: link.digest,
       isLive: (node) => liveness.isLive(node),
@@ -428,7 +474,16 @@ export class Services {
       jobs,
       jobName: "compaction",
       partitions: () => state().partitions.keys().filter((name) => name !== INTERNAL_OFFSETS_TOPIC),
-      ...{ nodeId, metadata, store, link, routes, liveness, placer, clock, logger, mustHaveCapacity },
+      nodeId,
+      metadata,
+      store,
+      link,
+      routes,
+      liveness,
+      placer,
+      clock,
+      logger,
+      mustHaveCapacity,
       nodeEpoch: self.nodeEpoch,
       random,
       startCleaner: world.startCleaner ?? (() => new Cleaner()),
@@ -509,8 +564,14 @@ export class Services {
       }),
       imports: (admin) =>
         new TopicImports({
-          ...{ nodeId, admin, metadata, store, clock, random },
-          ...{ crc32c: world.crc32c ?? crc32cByTables, segmentBytes: config.maxSegmentBytes },
+          nodeId,
+          admin,
+          metadata,
+          store,
+          clock,
+          random,
+          crc32c: world.crc32c ?? crc32cByTables,
+          segmentBytes: config.maxSegmentBytes,
         }),
       settings,
       placeFirst: (wanted) => placer.placeFirst(wanted),
@@ -566,7 +627,12 @@ export class Services {
       this.#backup?.endpoints ?? serveBackup({ nodeId, segments }, null),
     ];
     this.#housekeeping = new Housekeeping({
-      ...{ metadata, segments, liveness, placer, volumes, logger },
+      metadata,
+      segments,
+      liveness,
+      placer,
+      volumes,
+      logger,
       jobs,
       clock: world.clock,
       expireOffsets: async () => {
@@ -576,7 +642,11 @@ export class Services {
       meter,
       everyMs: config.monitorCheckMs,
       balancer: new LeaderBalancer({
-        ...{ nodeId, metadata: state, liveness, topology, clock },
+        nodeId,
+        metadata: state,
+        liveness,
+        topology,
+        clock,
         afterMs: balanceAfterMs,
       }),
     });

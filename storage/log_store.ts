@@ -50,8 +50,8 @@ import {
 } from "./layout/mod.ts";
 import {
   type AppendWaiter,
-  type Crc32c,
   type CorruptRange,
+  type Crc32c,
   DiskFullError,
   type Durability,
   type LocatedFrames,
@@ -123,7 +123,14 @@ export class WalStore implements LogStore {
     const { clock, crc, disk, logger, random } = options;
     const pool = new ChunkPool(disk, limits);
     const parts: StoreParts = {
-      ...{ clock, disk, epoch, files, limits, logger, pool, random },
+      clock,
+      disk,
+      epoch,
+      files,
+      limits,
+      logger,
+      pool,
+      random,
       key: { crc, salt },
       indexes: new FrameIndexes(limits),
       journaled: new JournaledRecords({ limits, pool }),
@@ -159,7 +166,10 @@ export class WalStore implements LogStore {
     // Records move while the commit cycle writes, so they need a placer of their own.
     const mover = new RecordMover(parts, journal, new ExtentPlacer(parts, allocator));
     const checkpoints = new CheckpointManager(parts, {
-      ...{ checkpoint, journal, layout, reserve: this.#reserve },
+      checkpoint,
+      journal,
+      layout,
+      reserve: this.#reserve,
       heldExtents: recovered.heldExtents,
       checkpointWriter: this.#checkpointWriter = new CheckpointWriter(parts, {
         cold,

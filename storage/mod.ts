@@ -19,9 +19,9 @@ export * from "./common/types.ts";
 export {
   type BadFrame,
   type EntryVisitor,
-  type VisitedEntry,
   type VerifiedLog,
   type VerifyReport,
   verifyStore,
   type VerifyWorld,
+  type VisitedEntry,
 } from "./recovery/verify_store.ts";

@@ -105,7 +105,10 @@ export async function openLogStore(
       addEmptyLog(image, options.powerLossMarker(report.durability));
     }
     const store = new WalStore({
-      ...{ ...parts, durability, files, recovered },
+      ...parts,
+      durability,
+      files,
+      recovered,
       reserve: options.reserve ?? null,
       coldRanges: checkpoint.cold.ranges(),
       checkpoint: settled(checkpoint, recovered, { crc, bootId }),

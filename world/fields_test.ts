@@ -27,8 +27,13 @@ const PLACE = struct({
   last: u8,
 });
 const VALUE = {
-  ...{ name: "a", at: null, tags: ["new" as const, "old" as const], isOpen: true },
-  ...{ digest: Uint8Array.of(1, 2), counts: new Set([7]), last: 9 },
+  name: "a",
+  at: null,
+  tags: ["new" as const, "old" as const],
+  isOpen: true,
+  digest: Uint8Array.of(1, 2),
+  counts: new Set([7]),
+  last: 9,
 };
 
 Deno.test("struct() writes its fields in the order of the table, and reads them back", () => {

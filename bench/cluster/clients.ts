@@ -59,8 +59,12 @@ const INSTALLED = Deno.env.get("CACHE") ?? `${Deno.env.get("HOME")}/.cache/walru
 const PROGRAMS = fileURLToPath(new URL("../../tests/conformance/kafka/clients/", import.meta.url));
 const COMMANDS = {
   Java: [
-    ...["java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"],
-    ...["-cp", `${INSTALLED}/kafka/libs/*`, `${PROGRAMS}Pauses.java`],
+    "java",
+    "-XX:+UseSerialGC",
+    "-XX:TieredStopAtLevel=1",
+    "-cp",
+    `${INSTALLED}/kafka/libs/*`,
+    `${PROGRAMS}Pauses.java`,
   ],
   librdkafka: [`${INSTALLED}/venv/bin/python`, `${PROGRAMS}pauses.py`],
 };

@@ -76,10 +76,18 @@ async function fillSegment({ clientPorts }: RunningCluster): Promise<Segment> {
     const sealed = state.sealed_segments?.["1"];
     if (sealed !== undefined) return { leader: state.segment_leaders["1"], count: sealed };
     await runBench({
-      ...{ kind: "put", batch: 100, connections: 16, depth: 2, sizeBytes: SIZE_BYTES },
+      kind: "put",
+      batch: 100,
+      connections: 16,
+      depth: 2,
+      sizeBytes: SIZE_BYTES,
       addresses: [{ host: "127.0.0.1", port: clientPorts[state.leader_node - 1]! }],
-      ...{ seconds: 1, warmUpSeconds: 0, topics: 1, topicPrefix: "sealed" },
-      ...{ ratePerSecond: null, withTails: false },
+      seconds: 1,
+      warmUpSeconds: 0,
+      topics: 1,
+      topicPrefix: "sealed",
+      ratePerSecond: null,
+      withTails: false,
     }, world);
     await pause(100);
   }
@@ -98,9 +106,14 @@ async function readAll(
   );
   const loads = connections.map((connection, i) =>
     new FetchLoad({
-      ...{ connection, clock: world.clock, topic: TOPIC, firstOffset: 0, endOffset: segment.count },
+      connection,
+      clock: world.clock,
+      topic: TOPIC,
+      firstOffset: 0,
+      endOffset: segment.count,
       offset: pattern === "together" ? 0 : Math.floor(segment.count * i / CONSUMERS),
-      ...{ waitMs: null, sink: { record: () => {} } },
+      waitMs: null,
+      sink: { record: () => {} },
     })
   );
   const pids = [nodes[segment.leader - 1]!.pid!, nodes[asked - 1]!.pid!, Deno.pid];
@@ -118,7 +131,9 @@ async function readAll(
   for (const connection of connections) connection.close();
   return {
     megabytesPerSecond: messages * SIZE_BYTES / seconds / 1e6,
-    ...{ holderUs: holderUs!, askedUs: askedUs!, clientUs: clientUs! },
+    holderUs: holderUs!,
+    askedUs: askedUs!,
+    clientUs: clientUs!,
   };
 }
 

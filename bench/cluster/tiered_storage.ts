@@ -33,11 +33,9 @@ async function main(): Promise<void> {
   const environment = {
     ...s3.environment,
     AWS_ENDPOINT_URL_S3: `http://127.0.0.1:${proxy.port}`,
-    ...{
-      WALRUS_BUCKET: "s3://backups",
-      WALRUS_BACKUP_INTERVAL_MS: "5000",
-      WALRUS_MONITOR_CHECK_MS: "500",
-    },
+    WALRUS_BUCKET: "s3://backups",
+    WALRUS_BACKUP_INTERVAL_MS: "5000",
+    WALRUS_MONITOR_CHECK_MS: "500",
   };
   await withCluster(environment, (running) => measure(running, proxy), { nodes: 1 });
 }

@@ -347,13 +347,14 @@ async function callsOfRounds(
   const { pieceBytes, sharedBytes } = BUCKET_BOUNDS, everyMs = 60_000;
   const { administer, ask, bucket, clock, finish, machines } = await startedCluster("requests", {
     shape: {
-      ...{ bucket: { everyMs, keepMs: 1e9 }, storage: {}, reserve: null, monitorCheckMs: 10_000 },
-      ...{
-        maxSegmentEntries: 1e6,
-        maxSegmentBytes: 1e9,
-        messageBytes: MIB,
-        raftSnapshotEntries: 1e4,
-      },
+      bucket: { everyMs, keepMs: 1e9 },
+      storage: {},
+      reserve: null,
+      monitorCheckMs: 10_000,
+      maxSegmentEntries: 1e6,
+      maxSegmentBytes: 1e9,
+      messageBytes: MIB,
+      raftSnapshotEntries: 1e4,
       bucketBounds: { pieceBytes: pieceBytes / SCALE, sharedBytes: sharedBytes / SCALE },
     },
     diskLatencyMs: { min: 0.1, max: 0.1 },
@@ -371,7 +372,9 @@ async function callsOfRounds(
       );
     }
     const sinceMs = clock.nowMs(), status = () => machines[0]!.node!.inspect().backup!;
-    await clock.runUntil(() => status().backupLagMs < clock.nowMs() - sinceMs, { maxMs: 3 * everyMs });
+    await clock.runUntil(() => status().backupLagMs < clock.nowMs() - sinceMs, {
+      maxMs: 3 * everyMs,
+    });
   };
   await round();
   const hasSwept = () => bucket.names().some((name) => name.includes("/sweeps/"));

@@ -43,15 +43,24 @@ const partitions = numberOf("partitions");
 /** The rows, in groups. `--only` takes the names of both. */
 const GROUPS: Readonly<Record<string, Readonly<Record<string, Row>>>> = {
   main: {
-    ...{ producer, consumer, load },
+    producer,
+    consumer,
+    load,
     partitions: partitionsOn({ nodes: 1, partitions }),
     "partitions-3": partitionsOn({ nodes: 3, partitions }),
     latency,
   },
   features: { transactions, compaction, shares: sharesBy(500) },
   more: {
-    ...{ put, append, commits, "small-transactions": smallTransactions, rollovers },
-    ...{ "shares-100": sharesBy(100), "shares-10": sharesBy(10), workers, backlog },
+    put,
+    append,
+    commits,
+    "small-transactions": smallTransactions,
+    rollovers,
+    "shares-100": sharesBy(100),
+    "shares-10": sharesBy(10),
+    workers,
+    backlog,
     "worker-loop": workerLoop,
     "queue-partitions": queuePartitions(partitions),
   },
@@ -114,7 +123,9 @@ async function compareAll(): Promise<void> {
     name in GROUPS ? Object.keys(GROUPS[name]!) : name
   );
   const plan = {
-    ...{ dir: values.dir, rounds: numberOf("rounds"), seconds: numberOf("seconds") },
+    dir: values.dir,
+    rounds: numberOf("rounds"),
+    seconds: numberOf("seconds"),
     warmUpSeconds: numberOf("warm-up"),
   };
   const day = new Date().toISOString().slice(0, 10), cores = navigator.hardwareConcurrency;

@@ -112,8 +112,13 @@ export async function runFio(
   const dir = await Deno.makeTempDir({ dir: options.directory, prefix: "fio_" });
   try {
     const args = [
-      ...["--name=sequential", "--rw=write", "--bs=1M", "--ioengine=psync", "--output-format=json"],
-      ...[`--size=${options.sizeBytes}`, `--filename=${dir}/file`],
+      "--name=sequential",
+      "--rw=write",
+      "--bs=1M",
+      "--ioengine=psync",
+      "--output-format=json",
+      `--size=${options.sizeBytes}`,
+      `--filename=${dir}/file`,
       ...(options.mode === "direct" ? ["--direct=1"] : ["--end_fsync=1"]),
     ];
     const { ok, output, reason } = await execute("fio", args);

@@ -136,8 +136,10 @@ export async function generate(
   const keep = (of: string, value: number) => turn.keep(named(name, of), value);
   const { mib, result, us } = await metered(turn, () =>
     runLoad(turn.tools.load, dialect, {
-      ...{ ports: turn.server.ports, sizeBytes: MESSAGE_BYTES },
-      ...{ seconds: turn.seconds, warmUpSeconds: SETTLE_SHARE * turn.seconds },
+      ports: turn.server.ports,
+      sizeBytes: MESSAGE_BYTES,
+      seconds: turn.seconds,
+      warmUpSeconds: SETTLE_SHARE * turn.seconds,
       ...load,
     }));
   const each = unit === "batch" ? dialect.messagesPerRequest : 1;

@@ -17,7 +17,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { findFreePorts, launchOptions, LocalNode } from "../../tools/local/mod.ts";
 import { WalrusClient } from "../../client/mod.ts";
-import { restorePointObjectName, parseRestorePointName } from "../../server/features/backup/mod.ts";
+import { parseRestorePointName, restorePointObjectName } from "../../server/features/backup/mod.ts";
 import { openDisk } from "../../storage/disk/mod.ts";
 import { RealClock, RealRandom } from "../../world/real/mod.ts";
 import {
@@ -56,7 +56,11 @@ class ProbedNode {
   ) {
     const [raftPort, clientPort] = findFreePorts(2) as [number, number];
     this.node = new LocalNode({
-      ...{ nodeId, dataDir: `${folder}/node-${nodeId}`, raftPort, clientPort, ...options },
+      nodeId,
+      dataDir: `${folder}/node-${nodeId}`,
+      raftPort,
+      clientPort,
+      ...options,
       script: fileURLToPath(new URL("./probed_node.ts", import.meta.url)),
       onLine: (line) => {
         if (line.startsWith(PROBE_PREFIX)) {
@@ -183,7 +187,10 @@ async function main(folder: string, nodes: ProbedNode[]): Promise<boolean> {
     ended.add(work);
   };
   const isDone = async () => {
-    const { tieredStorage } = await askHttp<{ tieredStorage: string[] }>(clientPort, "GET /v1/cluster");
+    const { tieredStorage } = await askHttp<{ tieredStorage: string[] }>(
+      clientPort,
+      "GET /v1/cluster",
+    );
     if (tieredStorage.some((line) => line.includes(" was verified "))) noteEnd("verification");
     if (await hasSwept()) noteEnd("sweep");
     return ended.size === 2;

@@ -79,8 +79,11 @@ class Member {
   async join(): Promise<void> {
     while (!this.isStable) {
       const joined = await this.#connection.ask("JoinGroup", 5, {
-        ...{ groupId: this.#groupId, memberId: this.#memberId, protocolType: "consumer" },
-        ...{ sessionTimeoutMs: SESSION_MS, rebalanceTimeoutMs: 300_000 },
+        groupId: this.#groupId,
+        memberId: this.#memberId,
+        protocolType: "consumer",
+        sessionTimeoutMs: SESSION_MS,
+        rebalanceTimeoutMs: 300_000,
         protocols: [{ name: "range", metadata: new Uint8Array(60) }],
       });
       this.#memberId = joined.memberId;

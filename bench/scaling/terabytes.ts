@@ -14,7 +14,11 @@ import * as fs from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
 import { findFreePorts, launchOptions, LocalNode } from "../../tools/local/mod.ts";
 import { beginWithSnapshot } from "../../raft/mod.ts";
-import { bootstrapCluster, IdentityFile, newIdentity } from "../../server/cluster/membership/identity.ts";
+import {
+  bootstrapCluster,
+  IdentityFile,
+  newIdentity,
+} from "../../server/cluster/membership/identity.ts";
 import { BatchWriter } from "../../server/records/mod.ts";
 import { encodeSnapshot, MetadataState } from "../../server/metadata/mod.ts";
 import { segmentLogName } from "../../server/replication/segment/mod.ts";
@@ -69,8 +73,13 @@ function addOldTopic(
 ): SealedLog[] {
   const { partitions, segmentBytes: bytes, segmentEntries: count } = OLD, logs: SealedLog[] = [];
   state.apply({
-    ...{ kind: "createTopic", topic: "old", replicationFactor: 1, durability: null },
-    ...{ firstSegment: 1, owner: "", settings: {} },
+    kind: "createTopic",
+    topic: "old",
+    replicationFactor: 1,
+    durability: null,
+    firstSegment: 1,
+    owner: "",
+    settings: {},
     partitions: Array.from({ length: partitions }, () => ({ leader: 1, replicas: [1] })),
   }, []);
   const sealed = Math.round(terabytes * 1e12 / bytes / partitions);
@@ -95,7 +104,10 @@ class MeasuredNode {
   constructor(readonly directory: string) {
     const [raftPort, clientPort] = findFreePorts(2) as [number, number];
     this.process = new LocalNode({
-      ...{ nodeId: 1, dataDir: directory, raftPort, clientPort },
+      nodeId: 1,
+      dataDir: directory,
+      raftPort,
+      clientPort,
       environment: { WALRUS_SCRUB_BYTES_PER_SECOND: "0" },
       onLine: (line) => {
         if (line.includes("Ready in")) this.#onReady();
@@ -196,8 +208,13 @@ async function measure(terabytes: number) {
     const descriptors = [...Deno.readDirSync(`/proc/${pid}/fd`)].length;
     await node.process.kill();
     const result = {
-      ...{ terabytes, startSeconds, startAfterKillSeconds: await node.start(), startPeakMib },
-      ...{ peakMib, descriptors, checkpoints: after.sequence - before.sequence },
+      terabytes,
+      startSeconds,
+      startAfterKillSeconds: await node.start(),
+      startPeakMib,
+      peakMib,
+      descriptors,
+      checkpoints: after.sequence - before.sequence,
       checkpointShare: Number((indexBytes / sentBytes).toPrecision(2)),
     };
     console.log(result);

@@ -225,8 +225,14 @@ Deno.test("OpenLoad counts latency from the due time, also for requests that a s
 Deno.test("runBench() counts the messages in batches, and fetches them again and again", async () => {
   await using standIn = await startTestNode();
   const plan = {
-    ...{ addresses: [parseAddress(standIn.address)!], connections: 3, depth: 2, sizeBytes: 10 },
-    ...{ warmUpSeconds: 0, topics: 1, topicPrefix: "b", ratePerSecond: null },
+    addresses: [parseAddress(standIn.address)!],
+    connections: 3,
+    depth: 2,
+    sizeBytes: 10,
+    warmUpSeconds: 0,
+    topics: 1,
+    topicPrefix: "b",
+    ratePerSecond: null,
     withTails: false,
   };
   const put = await benchUntil(1, { ...plan, kind: "put", batch: 7, seconds: 0.05 });

@@ -17,8 +17,15 @@ async function consume(plan: Pick<BenchPlan, "kind" | "ratePerSecond" | "seconds
   );
   await node.node.broker.deleteRecords("b-0", TRIMMED);
   return await runBench({
-    ...{ addresses: [parseAddress(node.address)!], connections: 2, depth: 4, sizeBytes: 10 },
-    ...{ batch: null, warmUpSeconds: 0, topics: 1, topicPrefix: "b", withTails: false },
+    addresses: [parseAddress(node.address)!],
+    connections: 2,
+    depth: 4,
+    sizeBytes: 10,
+    batch: null,
+    warmUpSeconds: 0,
+    topics: 1,
+    topicPrefix: "b",
+    withTails: false,
     ...plan,
   }, { clock: new RealClock(), network: new RealNetwork() });
 }

@@ -15,13 +15,13 @@ import {
   addAccessOptions,
   addressOption,
   confirmAtTerminal,
-  promptSecretAtTerminal,
   EXIT,
   FailureError,
   integerBetween,
   type Output,
   OWNER_SOCKET_ADDRESS,
   passwordPrompt,
+  promptSecretAtTerminal,
 } from "../common/mod.ts";
 import type { LocalNode } from "../../server/protocols/http/api.ts";
 import { type ShellParts, unknownCommandError } from "./parts.ts";

@@ -14,30 +14,26 @@ const HARMFUL = /[^\P{Cc}\n]|\u202e/u;
 /** Its answer to every request of the HTTP API. The keys are those of all of them. */
 const HTTP_RESPONSE = {
   letters: [{ deadLetterOffset: HARM, reason: HARM, time: null }],
-  ...{
-    nodes: [{ id: 1, address: HARM, raftAddress: HARM, role: HARM, leads: HARM, isLive: true }],
-  },
-  ...{
-    topics: [{ name: HARM, leaders: [HARM], segments: 1, bytes: 1, fsync: HARM, messages: null }],
-  },
-  ...{ groups: [{ name: HARM, state: HARM, topics: [HARM] }], members: [], next: null },
-  ...{ positions: [{ topic: HARM, partition: 0, member: null, committedTime: null }], rights: [] },
-  ...{ users: [{ name: HARM, canLogIn: true, quota: {}, rights: [{ name: HARM }] }], quota: {} },
-  ...{
-    problems: [{ severity: "error", text: HARM, advice: HARM }],
-    partitions: [{ firstOffset: 0, partition: 0, startOffset: 0, endOffset: 1 }],
-    topicId: "id",
-    producerId: "1",
-    partitionCount: 1,
-    partition: 0,
-    offset: 0,
-  },
-  ...{
-    time: HARM,
-    topicCount: 1,
-    segmentCount: 1,
-    changes: [{ topic: HARM, partition: 0, to: 1 }],
-  },
+  nodes: [{ id: 1, address: HARM, raftAddress: HARM, role: HARM, leads: HARM, isLive: true }],
+  topics: [{ name: HARM, leaders: [HARM], segments: 1, bytes: 1, fsync: HARM, messages: null }],
+  groups: [{ name: HARM, state: HARM, topics: [HARM] }],
+  members: [],
+  next: null,
+  positions: [{ topic: HARM, partition: 0, member: null, committedTime: null }],
+  rights: [],
+  users: [{ name: HARM, canLogIn: true, quota: {}, rights: [{ name: HARM }] }],
+  quota: {},
+  problems: [{ severity: "error", text: HARM, advice: HARM }],
+  partitions: [{ firstOffset: 0, partition: 0, startOffset: 0, endOffset: 1 }],
+  topicId: "id",
+  producerId: "1",
+  partitionCount: 1,
+  partition: 0,
+  offset: 0,
+  time: HARM,
+  topicCount: 1,
+  segmentCount: 1,
+  changes: [{ topic: HARM, partition: 0, to: 1 }],
 };
 
 /** Puts such characters into every text of its answers. */
@@ -117,7 +113,11 @@ async function said(respondToOne: typeof answer, command: string): Promise<strin
   const say = (part: string) => void (text += part);
   const paint = painterFor(false);
   const output = {
-    ...{ isTerminal: true, out: say, error: say, paint, paintError: paint },
+    isTerminal: true,
+    out: say,
+    error: say,
+    paint,
+    paintError: paint,
     outBytes: (bytes: Uint8Array) => say(new TextDecoder().decode(bytes)),
   };
   const address = formatAddress(listener.address);
@@ -127,13 +127,37 @@ async function said(respondToOne: typeof answer, command: string): Promise<strin
 }
 
 const COMMANDS = [
-  ...["register t", "put t x", "get t", "get t --json", "get t --hex"],
-  ...["tail t --from 0 --no-follow -n 1", "tail t --from 0 --no-follow -n 1 --json"],
-  ...["state t", "state t --json", "topics", "topics --json", "nodes", "nodes --json"],
-  ...["metrics", "metrics --json", "metrics --all", "check", "watch -n 1", "watch -n 1 --json"],
-  ...["remove-node 3", "delete t --yes", "trim t 1", "groups", "groups g", "groups --json"],
-  ...["queues dead-letters t q", "topics replication t", "topics replication t --json"],
-  ...["groups reset g t --to end", "users", "users --json"],
+  "register t",
+  "put t x",
+  "get t",
+  "get t --json",
+  "get t --hex",
+  "tail t --from 0 --no-follow -n 1",
+  "tail t --from 0 --no-follow -n 1 --json",
+  "state t",
+  "state t --json",
+  "topics",
+  "topics --json",
+  "nodes",
+  "nodes --json",
+  "metrics",
+  "metrics --json",
+  "metrics --all",
+  "check",
+  "watch -n 1",
+  "watch -n 1 --json",
+  "remove-node 3",
+  "delete t --yes",
+  "trim t 1",
+  "groups",
+  "groups g",
+  "groups --json",
+  "queues dead-letters t q",
+  "topics replication t",
+  "topics replication t --json",
+  "groups reset g t --to end",
+  "users",
+  "users --json",
 ];
 
 Deno.test("walrus cli escapes control characters in a node's answers", async () => {

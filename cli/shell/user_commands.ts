@@ -6,7 +6,7 @@
 
 import { type Command, InvalidArgumentError } from "commander";
 import type { WalrusClient } from "../../client/mod.ts";
-import type { Quota, AclBinding, Session, User } from "../../server/protocols/http/api.ts";
+import type { AclBinding, Quota, Session, User } from "../../server/protocols/http/api.ts";
 import { readLines } from "../../world/mod.ts";
 import { FailureError, integerBetween, nearest, systemReason, UsageError } from "../common/mod.ts";
 import { alignedTable, counted } from "./cluster_view.ts";

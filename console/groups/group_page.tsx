@@ -42,7 +42,8 @@ export function GroupPage({ name }: { name: string }): JSX.Element {
   };
   return (
     <ItemPage
-      {...{ name, polled }}
+      name={name}
+      polled={polled}
       list="groups"
       summary={({ memberCount, state }) =>
         memberCount === 0 ? "no members" : `${state} · ${counted(memberCount, "member")}`}

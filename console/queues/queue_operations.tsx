@@ -165,7 +165,10 @@ export function DeadLetters({ onChange, queue }: Props): JSX.Element {
   );
 }
 
-function deadLetterColumns(topic: string, choose: (letter: DeadLetter) => void): Column<DeadLetter>[] {
+function deadLetterColumns(
+  topic: string,
+  choose: (letter: DeadLetter) => void,
+): Column<DeadLetter>[] {
   const now = new Date();
   const link = ({ deadLetterOffset }: DeadLetter) => (
     <a href={linkTo(["topics", topic], { partition: 0, from: deadLetterOffset, open: 1 })}>

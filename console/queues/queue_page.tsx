@@ -8,10 +8,10 @@ import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import {
   apiPath,
-  type QueueDetails,
-  request,
   type PendingMessage,
   type PendingMessages,
+  type QueueDetails,
+  request,
   usePolled,
 } from "../api/mod.ts";
 import { ago, type Column, count, Dialog, ItemPage, linkTo, Remark, Table } from "../ui/mod.ts";
@@ -44,7 +44,7 @@ export function QueuePage({ name, topic }: { name: string; topic: string }): JSX
     close();
   };
   return (
-    <ItemPage {...{ name, polled }} list="queues" summary={() => `of ${topic}`}>
+    <ItemPage name={name} polled={polled} list="queues" summary={() => `of ${topic}`}>
       {(queue) => (
         <div class="scroll queue">
           {remarksOf(queue).map((text) => <Remark key={text} isWarning>{text}</Remark>)}
@@ -58,7 +58,8 @@ export function QueuePage({ name, topic }: { name: string; topic: string }): JSX
           {queue.deadLetters > 0 && <DeadLetters queue={queue} onChange={close} />}
           {chosen !== null && (
             <JobDialog
-              {...{ chosen, queue }}
+              chosen={chosen}
+              queue={queue}
               onClose={close}
               onSubmit={() => decide(chosen)}
             />

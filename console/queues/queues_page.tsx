@@ -11,8 +11,8 @@ import {
   apiPath,
   type Queue,
   type QueuePage,
-  request,
   type RedriveResult,
+  request,
   usePolled,
 } from "../api/mod.ts";
 import {

@@ -24,7 +24,7 @@ const TABS = {
 export function TopicPage({ name, tab }: { name: string; tab: string }): JSX.Element {
   const polled = usePolled<TopicDetails>(apiPath(["topics", name]), REFRESH_MS);
   return (
-    <ItemPage {...{ name, polled }} list="topics" summary={summaryOf}>
+    <ItemPage name={name} polled={polled} list="topics" summary={summaryOf}>
       {(topic) => (
         <>
           <nav class="tabs" aria-label="Parts of the topic">

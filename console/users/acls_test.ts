@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { COMMON_ACLS, aclEntryOf, aclsText } from "./acls.ts";
+import { aclEntryOf, aclsText, COMMON_ACLS } from "./acls.ts";
 
 Deno.test("aclsText() says in one line what a user may do", () => {
   const rights = [

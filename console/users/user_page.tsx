@@ -7,7 +7,14 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { OPERATIONS, RESOURCES } from "../../server/common/acls.ts";
-import { apiPath, asRequestError, request, type AclBinding, usePolled, type User } from "../api/mod.ts";
+import {
+  type AclBinding,
+  apiPath,
+  asRequestError,
+  request,
+  usePolled,
+  type User,
+} from "../api/mod.ts";
 import {
   DeleteDialog,
   Dialog,
@@ -19,7 +26,7 @@ import {
   Select,
   Table,
 } from "../ui/mod.ts";
-import { isSame, aclEntryOf, targetText } from "./acls.ts";
+import { aclEntryOf, isSame, targetText } from "./acls.ts";
 
 const REFRESH_MS = 10_000;
 
@@ -40,7 +47,8 @@ export function UserPage({ name }: { name: string }): JSX.Element {
   };
   return (
     <ItemPage
-      {...{ name, polled }}
+      name={name}
+      polled={polled}
       list="users"
       actions={
         <>

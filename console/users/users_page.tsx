@@ -9,7 +9,7 @@ import type { JSX } from "preact";
 import { useRef, useState } from "preact/hooks";
 import { apiPath, request, type UserPage } from "../api/mod.ts";
 import { Dialog, Empty, Field, go, Icon, Input, linkTo, ListView, Select } from "../ui/mod.ts";
-import { COMMON_ACLS, aclsText } from "./acls.ts";
+import { aclsText, COMMON_ACLS } from "./acls.ts";
 
 /** Its rights are those of everybody who hasn't logged in. */
 const ANONYMOUS = "anonymous";

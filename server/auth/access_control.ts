@@ -14,10 +14,10 @@ import {
 } from "../../world/mod.ts";
 import type { Broker } from "../broker/mod.ts";
 import {
+  type LoginThrottle,
   Passwords,
   type ScramMechanism,
   UnavailableError,
-  type LoginThrottle,
 } from "../common/mod.ts";
 import {
   ANONYMOUS,

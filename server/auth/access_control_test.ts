@@ -4,14 +4,14 @@ import { RealRandom } from "../../world/real/mod.ts";
 import { SeededRandom, SimClock } from "../../tests/sim/world/mod.ts";
 import { type Broker, unavailableBroker } from "../broker/mod.ts";
 import {
-  ForbiddenError,
-  Passwords,
   type AclBinding,
+  ForbiddenError,
+  LoginThrottle,
+  Passwords,
   scramKeys,
   type ScramMechanism,
   UnauthenticatedError,
   UnavailableError,
-  LoginThrottle,
 } from "../common/mod.ts";
 import { ANONYMOUS, MetadataState, type UserCommand } from "../metadata/mod.ts";
 import { type Access, AccessControl, CLUSTER_OWNER, LOCAL_OWNER } from "./mod.ts";

@@ -38,7 +38,7 @@ import {
   TRANSACTION_RULES,
   USER_RULES,
 } from "./call_rules.ts";
-import { type Caller, Authorizer } from "./authorizer.ts";
+import { Authorizer, type Caller } from "./authorizer.ts";
 
 /** Returns the broker with the rights of `caller`. All connections of a user may share it. */
 export function authorizedBroker(broker: Broker, caller: Caller): Broker {

@@ -3,10 +3,10 @@ import { fake } from "../../tests/helpers/fake.ts";
 import type { Broker } from "../broker/mod.ts";
 import type { ConsumerHeartbeat } from "../features/groups/mod.ts";
 import {
+  type AclBinding,
   ForbiddenError,
   type Operation,
   type Resource,
-  type AclBinding,
   UnauthenticatedError,
   UnknownTopicError,
 } from "../common/mod.ts";
@@ -96,7 +96,9 @@ const ANSWERS: Readonly<Record<string, unknown>> = {
   "transactionCalls.list": Promise.resolve(TRANSACTIONS),
   openTransactions: Promise.resolve([
     {
-      ...{ id: "app", partitions: ["logs", "secret"], groups: ["billing", "secret"] },
+      id: "app",
+      partitions: ["logs", "secret"],
+      groups: ["billing", "secret"],
       waiting: [{ partition: "logs", groups: ["billing", "secret"] }, { partition: "secret" }],
     },
     { id: "secret", partitions: ["logs"], groups: [], waiting: [] },
@@ -450,7 +452,8 @@ Deno.test("authorizedBroker() commits a whole transaction only with the right fo
   const rights = [rightTo("write", "out"), rightTo("read", "in"), rightTo("read", "g", "group")];
   const commit = (some: readonly AclBinding[]) =>
     authorizedBroker(recording([]), callerWith(some)).commitTransaction({
-      ...{ key: null, resultOf: () => "" },
+      key: null,
+      resultOf: () => "",
       batches: [{ partition: "out/1", pack: () => new Uint8Array(0) }],
       group: { name: "g", positions: [{ partition: "in/2", topicId: null, from: null, to: 1 }] },
     });
@@ -470,7 +473,9 @@ Deno.test("authorizedBroker() lets a dead letter's message be appended again onl
   });
   const worker = [rightTo("read", "billing", "group"), rightTo("read", "logs")];
   for (const rights of [worker, [...worker, rightTo("write", "logs")]]) {
-    await authorizedBroker(inner, callerWith(rights)).queues.redriveMessages(QUEUE, { mayAppend: true });
+    await authorizedBroker(inner, callerWith(rights)).queues.redriveMessages(QUEUE, {
+      mayAppend: true,
+    });
   }
   assert.deepEqual(asked, [{ mayAppend: false }, { mayAppend: true }]);
 });

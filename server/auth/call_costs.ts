@@ -84,7 +84,15 @@ function costOfPartitions(count: number): CallCost {
 export const BROKER_COSTS: Costs<Broker> = {
   // The connection counts the bytes of messages.
   ...free("put", "maybePut", "openAppends", "newProducerId"),
-  ...free("fetch", "confirmLeadership", "emptyFetchFrom", "growth", "offsets", "firstOffset", "tierOffsets"),
+  ...free(
+    "fetch",
+    "confirmLeadership",
+    "emptyFetchFrom",
+    "growth",
+    "offsets",
+    "firstOffset",
+    "tierOffsets",
+  ),
   ...free("zoneFetch"),
   ...free("offsetAt", "checkLeaderEpoch", "epochEnd", "awaitLeaders", "openTransactions"),
   ...free("state", "topics", "selectTopics", "topicName", "describeTopics", "describeOffsetsTopic"),
@@ -150,7 +158,14 @@ export const IMPORT_COSTS: Costs<ImportCalls> = free("append");
 
 /** `broker.queues`. */
 export const QUEUE_COSTS: Costs<QueueCalls> = {
-  ...free("newLeaseHolder", "workerOf", "rejectionOf", "settings", "configured", "explicitSettings"),
+  ...free(
+    "newLeaseHolder",
+    "workerOf",
+    "rejectionOf",
+    "settings",
+    "configured",
+    "explicitSettings",
+  ),
   ...free("list", "reports", "unfinished", "deadLetters"),
   take: START,
   acknowledge: FINISH,

@@ -24,10 +24,10 @@ import {
   type Users,
 } from "../broker/mod.ts";
 import {
-  ForbiddenError,
-  type Operation,
   type AclBinding,
   aclsText,
+  ForbiddenError,
+  type Operation,
   type TransactionalWrite,
   UnknownTopicError,
 } from "../common/mod.ts";
@@ -140,7 +140,9 @@ export const BROKER_RULES: Rules<Broker> = {
   confirmLeadership: { by: (check) => () => check.broker.confirmLeadership() },
   emptyFetchFrom: {
     by: (check) => (partition, ...place) =>
-      check.may("read", "topic", partition) ? check.broker.emptyFetchFrom(partition, ...place) : null,
+      check.may("read", "topic", partition)
+        ? check.broker.emptyFetchFrom(partition, ...place)
+        : null,
   },
   zoneFetch: {
     by: (check) => (rack) =>
@@ -407,7 +409,10 @@ export const GROUP_RULES: Rules<Groups> = {
     by: (check) => async (groupId, partitions) => {
       check.must("describe", "group", groupId);
       const { broker: { groups }, canDescribeTopic } = check;
-      const positions = await groups.positionsOf(groupId, partitions?.filter(canDescribeTopic) ?? null);
+      const positions = await groups.positionsOf(
+        groupId,
+        partitions?.filter(canDescribeTopic) ?? null,
+      );
       const found = new Map([...positions].filter(([name]) => canDescribeTopic(name)));
       const refused = partitions?.filter((name) => !canDescribeTopic(name)) ?? [];
       // One error for all: a request may name 100,000 partitions.
@@ -574,7 +579,10 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
       return sees ? queues.rejectionOf(name, options) : null;
     },
   },
-  configured: { needs: served, shows: ({ canDescribeGroup }, names) => names.filter(canDescribeGroup) },
+  configured: {
+    needs: served,
+    shows: ({ canDescribeGroup }, names) => names.filter(canDescribeGroup),
+  },
   explicitSettings: { needs: group("describe") },
   configure: {
     // ⛔ The settings say where the messages of these topics are copied to, and when they are dropped.

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Operation, Resource, AclBinding } from "../common/mod.ts";
+import type { AclBinding, Operation, Resource } from "../common/mod.ts";
 import { type Broker, unavailableBroker } from "../broker/mod.ts";
 import { ANONYMOUS, type UserInfo, type UserTable } from "../metadata/mod.ts";
 import { authorizedBroker } from "./authorized_broker.ts";
@@ -50,7 +50,8 @@ export abstract class BrokerCaller implements Caller {
   }
 
   get canDescribeTopic(): Caller["canDescribeTopic"] {
-    return this.#canDescribeTopic ??= (topic) => !this.mustLogIn && this.may("describe", "topic", topic);
+    return this.#canDescribeTopic ??= (topic) =>
+      !this.mustLogIn && this.may("describe", "topic", topic);
   }
 
   /** Call it when rights have changed. */

@@ -7,9 +7,9 @@
 import type { Connection } from "../../world/mod.ts";
 import type { Broker } from "../broker/mod.ts";
 import {
+  type AclBinding,
   type Operation,
   type Resource,
-  type AclBinding,
   type ScramMechanism,
   UnauthenticatedError,
 } from "../common/mod.ts";
@@ -22,7 +22,8 @@ import { Authorizer } from "./authorizer.ts";
 import { ScramError, ScramServer } from "./scram.ts";
 
 const SPACE = 0x20;
-const AUTHENTICATION_DISABLED = "this cluster has no users and no password, so everybody has full access: " +
+const AUTHENTICATION_DISABLED =
+  "this cluster has no users and no password, so everybody has full access: " +
   "connect without a login, or create a user first";
 
 /** What it needs. */

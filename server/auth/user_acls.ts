@@ -5,7 +5,7 @@
  * @module
  */
 
-import type { Operation, Resource, AclBinding } from "../common/mod.ts";
+import type { AclBinding, Operation, Resource } from "../common/mod.ts";
 import { OPERATIONS, topicOfPartition } from "../metadata/mod.ts";
 
 /** Answers that are remembered for each kind of resource. */

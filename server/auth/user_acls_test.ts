@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import type { Operation, Resource, AclBinding } from "../common/mod.ts";
+import type { AclBinding, Operation, Resource } from "../common/mod.ts";
 import { OPERATIONS, partitionName, RESOURCES } from "../metadata/mod.ts";
 import { UserAcls } from "./user_acls.ts";
 

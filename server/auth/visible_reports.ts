@@ -62,7 +62,8 @@ function sees(
   { canDescribeGroup, canDescribeTopic }: Authorizer,
   { group, queue, topic }: ResourceLabels,
 ): boolean {
-  return (topic === undefined || canDescribeTopic(topic)) && (group === undefined || canDescribeGroup(group)) &&
+  return (topic === undefined || canDescribeTopic(topic)) &&
+    (group === undefined || canDescribeGroup(group)) &&
     (queue === undefined || canDescribeGroup(queue));
 }
 

@@ -13,13 +13,13 @@
 import { capacityIn } from "../quotas/mod.ts";
 import { type Clock, type Logger, sleep } from "../../world/mod.ts";
 import {
-  partitionsMaxForMemory,
   DURABILITY,
   InvalidPartitionsError,
   InvalidReplicationFactorError,
   InvalidSettingError,
   OffsetOutOfRangeError,
   PARTITIONS_MAX,
+  partitionsMaxForMemory,
   RejectedError,
   REPLICATION_FACTOR_MAX,
   type SettingChanges,
@@ -32,10 +32,10 @@ import {
   type Command,
   type CommandOf,
   type FirstNodes,
-  logStartOffsetOf,
   isCompacted,
   isFolded,
   isInternal,
+  logStartOffsetOf,
   type Metadata,
   MetadataState,
   openSegmentOf,

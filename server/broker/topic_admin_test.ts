@@ -189,8 +189,12 @@ Deno.test("TopicAdmin.changeSettings() keeps what another client changes at the 
     b: null,
   });
   assert.deepEqual(state.topics.get("t")!.settings, {
-    ...{ a: "2", c: "2", "cleanup.policy": "compact", "segment.bytes": "1048576" },
-    ...{ "retention.entries": "9", "retention.ms": "7" },
+    a: "2",
+    c: "2",
+    "cleanup.policy": "compact",
+    "segment.bytes": "1048576",
+    "retention.entries": "9",
+    "retention.ms": "7",
   });
 });
 

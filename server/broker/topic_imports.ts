@@ -98,7 +98,9 @@ export class TopicImports {
     await metadata.refresh();
     if (metadata.state.topics.has(topic) || isInternal(topic)) throw new TopicExistsError(topic);
     if (this.#imports.size >= IMPORTS_MAX) {
-      throw new RejectedError(`node ${nodeId} has ${IMPORTS_MAX} imports: wait, or ask another one`);
+      throw new RejectedError(
+        `node ${nodeId} has ${IMPORTS_MAX} imports: wait, or ask another one`,
+      );
     }
     const creation = admin.creation(topic, {
       ...spec,
@@ -185,7 +187,11 @@ export class TopicImports {
     try {
       await Promise.all(partitions.flatMap(({ logs }) => logs.map(({ log }) => log.sync())));
       const command: CommandOf<"importTopic"> = {
-        ...{ ...creation, kind: "importTopic", generation: id, node, nodeEpoch },
+        ...creation,
+        kind: "importTopic",
+        generation: id,
+        node,
+        nodeEpoch,
         sealedMs: wallStamp(clock),
         imported: partitions.map(({ baseOffset, logs }) => ({
           baseOffset,

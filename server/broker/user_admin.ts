@@ -6,13 +6,13 @@
 
 import type { Random } from "../../world/mod.ts";
 import {
+  type AclBinding,
   InvalidSettingError,
   isSaslText,
   newScramKeys,
   NO_QUOTA,
   type Quota,
   RejectedError,
-  type AclBinding,
   type ScramMechanism,
   type UserReport,
 } from "../common/mod.ts";

@@ -1,8 +1,13 @@
 import assert from "node:assert/strict";
-import { NO_QUOTA, type AclBinding } from "../common/mod.ts";
+import { type AclBinding, NO_QUOTA } from "../common/mod.ts";
 import { memoryUsers } from "../../tests/helpers/users/mod.ts";
 
-const READ_LOGS: AclBinding = { operation: "read", resource: "topic", name: "logs", isPrefix: false };
+const READ_LOGS: AclBinding = {
+  operation: "read",
+  resource: "topic",
+  name: "logs",
+  isPrefix: false,
+};
 
 Deno.test("UserAdmin.remove() also removes a name that has only rights, as after a typing error", async () => {
   const { users } = memoryUsers(() => ({}));

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Quota, AclBinding } from "./acls.ts";
+import type { AclBinding, Quota } from "./acls.ts";
 
 /** One partition of a topic, with the counts and offsets that a report has. */
 export interface PartitionRow extends TopicPartition {

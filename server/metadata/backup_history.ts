@@ -49,7 +49,9 @@ export function backupFolderOf(state: { backup: BackupHistory }, clusterId: stri
 /** Applies a command. Returns why it is refused; `null`: it isn't. A repeated command has no second effect. */
 export function applyBackupCommand(
   state: { backup: BackupHistory },
-  command: CommandOf<"claimBackup" | "reportBackupConflict" | "reportBackupCorruption" | "moveBackup">,
+  command: CommandOf<
+    "claimBackup" | "reportBackupConflict" | "reportBackupCorruption" | "moveBackup"
+  >,
 ): string | null {
   const { backup } = state;
   if (command.kind === "moveBackup" && command.newSuffix === backup.suffix) return null;

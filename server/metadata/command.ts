@@ -14,10 +14,10 @@
  */
 
 import {
+  type AclBinding,
   OPERATIONS,
   type Quota,
   RESOURCES,
-  type AclBinding,
   type ScramKeys,
   type ScramMechanism,
   type SettingValues,
@@ -459,7 +459,11 @@ const COMMANDS = {
    * the node has another epoch.
    */
   importTopic: struct({
-    ...{ ...NEW_TOPIC, generation: u32, node: u32, nodeEpoch: string, sealedMs: u64 },
+    ...NEW_TOPIC,
+    generation: u32,
+    node: u32,
+    nodeEpoch: string,
+    sealedMs: u64,
     /** One for each partition. */
     imported: list(struct({
       baseOffset: u64,

@@ -12,7 +12,10 @@ export const DEAD_LETTER_TOPIC_SETTING = "errors.deadletterqueue.topic.name";
 /** The setting that says whether a dead letter has the content of its message. */
 export const DEAD_LETTER_COPY_SETTING = "errors.deadletterqueue.copy.record.enable";
 /** The settings whose chooser is recorded. */
-export const DEAD_LETTER_SETTINGS: readonly string[] = [DEAD_LETTER_TOPIC_SETTING, DEAD_LETTER_COPY_SETTING];
+export const DEAD_LETTER_SETTINGS: readonly string[] = [
+  DEAD_LETTER_TOPIC_SETTING,
+  DEAD_LETTER_COPY_SETTING,
+];
 
 /** The last change of one of {@link DEAD_LETTER_SETTINGS}. */
 export interface DeadLetterSettingChange {

@@ -30,7 +30,9 @@ const HASH = new RegExp(`^[0-9a-f]{${HASH_CHARS}}$`);
  * ⛔ O3: two queues never get the same name. The part after the last dot decides. It is the queue's whole name, or a hash
  * of both names: if the queue's name has a dot or a character that topics can't have, looks like a hash, or is too long.
  */
-export function defaultDeadLetterTopicOf({ name, topic }: Pick<QueueInfo, "name" | "topic">): string {
+export function defaultDeadLetterTopicOf(
+  { name, topic }: Pick<QueueInfo, "name" | "topic">,
+): string {
   const readable = `${DEAD_LETTER_PREFIX}${topic}.${name.replace(/[^\w.-]/g, "_")}`;
   const isPlain = /^[\w-]+$/.test(name) && !HASH.test(name);
   if (isPlain && readable.length <= TOPIC_NAME_CHARS_MAX) return readable;

@@ -22,8 +22,12 @@ export interface RangeSummary extends SegmentSize {
 
 const SIZE = { count: u64, length: u64, bytes: u64, sealedMs: u64 };
 const SEALED = {
-  ...{ number: u32, leader: u32, baseOffset: u64, ...SIZE },
-  ...{ timestampMsMax: timestamp, abortedFrom: orNull(u64) },
+  number: u32,
+  leader: u32,
+  baseOffset: u64,
+  ...SIZE,
+  timestampMsMax: timestamp,
+  abortedFrom: orNull(u64),
 };
 
 /** How a {@link SegmentSize} is encoded. */

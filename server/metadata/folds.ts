@@ -31,7 +31,7 @@ import type {
 } from "./partition_info.ts";
 import { foldedRangeOf, indexFrom, lastNumberOf } from "./segment_lookup.ts";
 import type { MetadataState } from "./state.ts";
-import { isPinned, isOffloaded, localRetentionOf, NO_REPLICAS } from "./stored.ts";
+import { isOffloaded, isPinned, localRetentionOf, NO_REPLICAS } from "./stored.ts";
 import { isCompacted } from "./topic_settings.ts";
 
 /** Whether the entry is a folded range. */
@@ -106,7 +106,10 @@ export function summaryOf(segments: readonly FoldedSegment[]): RangeSummary {
   // As in `firstRetained()`, no segment is younger than a later one. So a date in the future delays no trim.
   const sealedMs = Math.min(...segments.map((each) => (each.manifest?.first ?? each).sealedMs));
   return {
-    ...{ number, leader, baseOffset, sealedMs: segments.at(-1)!.sealedMs },
+    number,
+    leader,
+    baseOffset,
+    sealedMs: segments.at(-1)!.sealedMs,
     count: sum(({ count }) => count!),
     length: sum(({ length }) => length!),
     bytes: sum(({ bytes }) => bytes!),

@@ -6,7 +6,7 @@ import { isFolded, isManifestObsolete, neededUnfolded, summaryOf, withAborts } f
 import { MetadataMachine } from "./machine.ts";
 import { decodeSnapshot, encodeSnapshot } from "./snapshot.ts";
 import { estimatedSnapshotBytes } from "./snapshot_size.ts";
-import { logStartOffsetOf, lastNumberOf, type MetadataState, segmentOf } from "./state.ts";
+import { lastNumberOf, logStartOffsetOf, type MetadataState, segmentOf } from "./state.ts";
 
 const FOLDER = "cluster";
 const digest = (number: number) => `${number}`.padStart(64, "0");
@@ -92,8 +92,15 @@ Deno.test("F3: a manifest that is gone is never named again", () => {
 Deno.test("F4: what the next leader reads, and a possible loss, are not folded", () => {
   const lists = offloaded({ 6: { hasQueues: true, listsFrom: 3 } });
   assert.ok(isDone(lists, {
-    ...{ kind: "createQueue", name: "q", topic: "t", topicEpoch: 1, owner: "" },
-    ...{ isShareGroup: false, isExplicit: true, fromMs: 0, createdMs: 0 },
+    kind: "createQueue",
+    name: "q",
+    topic: "t",
+    topicEpoch: 1,
+    owner: "",
+    isShareGroup: false,
+    isExplicit: true,
+    fromMs: 0,
+    createdMs: 0,
   }));
   assert.ok(!isDone(lists, folding(lists, 1, 3)));
   assert.ok(isDone(lists, folding(lists, 1, 2)));

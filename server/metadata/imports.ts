@@ -31,8 +31,14 @@ export function applyImport(
     partition.compaction = { ...partition.compaction, generation };
     for (const log of logs) {
       segments.push({
-        ...{ ...open, ...log, length: log.count, generation, baseOffset, sealedMs },
-        ...{ number: firstSegment + segments.length, replicas: state.shared([node]) },
+        ...open,
+        ...log,
+        length: log.count,
+        generation,
+        baseOffset,
+        sealedMs,
+        number: firstSegment + segments.length,
+        replicas: state.shared([node]),
       });
       baseOffset += log.count;
     }

@@ -4,7 +4,12 @@ import type { Command } from "./command.ts";
 import { MetadataMachine } from "./machine.ts";
 import type { Change } from "./outcome.ts";
 import { decodeSnapshot, encodeSnapshot } from "./snapshot.ts";
-import { CLUSTER_PARTITIONS_MAX, logStartOffsetOf, type MetadataState, segmentAt } from "./state.ts";
+import {
+  CLUSTER_PARTITIONS_MAX,
+  logStartOffsetOf,
+  type MetadataState,
+  segmentAt,
+} from "./state.ts";
 import { creation, registration, sealing, stateAfter } from "../../tests/helpers/metadata/mod.ts";
 
 const on = (leader: number) => ({ leader, replicas: [1, 2] });

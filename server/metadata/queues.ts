@@ -8,7 +8,11 @@ import { type SettingValues, valueOf } from "../common/mod.ts";
 import { capacityIn, Shares } from "../quotas/shares.ts";
 import { type CommandOf, mergeSettings } from "./command.ts";
 import { DeletedQueues } from "./deleted_queues.ts";
-import { DEAD_LETTER_SETTINGS, type DeadLetterSettingChange, withChoice } from "./dead_letter_setting_changes.ts";
+import {
+  DEAD_LETTER_SETTINGS,
+  type DeadLetterSettingChange,
+  withChoice,
+} from "./dead_letter_setting_changes.ts";
 import type { TopicInfo } from "./partition_info.ts";
 import type { MetadataState } from "./state.ts";
 import { TOPIC_SETTINGS } from "./topic_settings.ts";

@@ -13,8 +13,13 @@ function setUp() {
   const topic = state.topics.get("t")!;
   const reassign = (fields: Partial<CommandOf<"reassignTopic">>) => {
     const command = encodeCommand({
-      ...{ kind: "reassignTopic", topic: "t", topicEpoch: 1, replicationFactor: 3 },
-      ...{ expectedReassignments: topic.reassignments, assignments: [], ...fields },
+      kind: "reassignTopic",
+      topic: "t",
+      topicEpoch: 1,
+      replicationFactor: 3,
+      expectedReassignments: topic.reassignments,
+      assignments: [],
+      ...fields,
     });
     return state.apply(decodeCommand(command), []).ok;
   };

@@ -20,10 +20,18 @@ function begin(generation: number, nodeEpoch = "r1", segment = 1): Command {
 /** Of segments 1 and 2. */
 function swap(fields: Partial<CommandOf<"replaceSegments">> = {}): Command {
   return {
-    ...{ kind: "replaceSegments", ...NAMES, generation: 1, count: 20, bytes: 5, timestampMsMax: 7 },
+    kind: "replaceSegments",
+    ...NAMES,
+    generation: 1,
+    count: 20,
+    bytes: 5,
+    timestampMsMax: 7,
     segments: [1, 2].map((number) => ({ number, generation: 0 })),
     keepsMessages: false,
-    ...{ replicas: [1, 2], carriedOver: 0, object: null, ...fields },
+    replicas: [1, 2],
+    carriedOver: 0,
+    object: null,
+    ...fields,
   };
 }
 
@@ -131,7 +139,9 @@ Deno.test("endCompaction keeps few dates of tombstones, and none gets an earlier
     const result = { cleanedBefore: run, readBefore: run, hasTombstones: true, keyless: 0 };
     apply(begin(run));
     apply({
-      ...{ kind: "endCompaction", ...NAMES, generation: run },
+      kind: "endCompaction",
+      ...NAMES,
+      generation: run,
       result: { ...result, purgedBefore, ms: 100 * run },
     });
   };

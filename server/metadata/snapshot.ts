@@ -146,8 +146,13 @@ const USERS = struct({
 const QUEUES = struct({
   lastId: u32,
   queues: list(struct<QueueInfo>({
-    ...{ id: u32, name: string, topic: string, owner: string, partitions: u32 },
-    ...{ isShareGroup: bool, fromMs: orNull(u64) },
+    id: u32,
+    name: string,
+    topic: string,
+    owner: string,
+    partitions: u32,
+    isShareGroup: bool,
+    fromMs: orNull(u64),
     createdMs: u64,
   })),
   deleted: list(
@@ -220,7 +225,9 @@ function encodeHead(state: MetadataState): ByteWriter {
     backup: state.backup,
   });
   USERS.write(writer, {
-    ...{ lastVersion, secret, users: [...byName.values()] },
+    lastVersion,
+    secret,
+    users: [...byName.values()],
     rights: [...state.users.rights].map(([name, rights]) => ({ name, rights })),
   });
   const { byId, lastId, settings } = state.queues;

@@ -8,9 +8,9 @@ import type { SettingValues } from "../common/mod.ts";
 import type { Change, Outcome } from "./outcome.ts";
 import {
   endOfSegment,
-  logStartOffsetOf,
   foldedRangeOf,
   indexFrom,
+  logStartOffsetOf,
   openSegmentOf,
   segmentOf,
 } from "./segment_lookup.ts";

@@ -81,7 +81,11 @@ Deno.test("a log of compaction is not stored, whatever the segments before it we
     node: 1,
     nodeEpoch: "r1",
   }, {
-    ...{ kind: "replaceSegments", ...names, count: 20, bytes: 5, timestampMsMax: 7 },
+    kind: "replaceSegments",
+    ...names,
+    count: 20,
+    bytes: 5,
+    timestampMsMax: 7,
     segments: [1, 2].map((number) => ({ number, generation: 0 })),
     replicas: [1, 2],
     carriedOver: 0,

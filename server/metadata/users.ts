@@ -7,11 +7,11 @@
  */
 
 import {
+  type AclBinding,
   ANONYMOUS,
   isUserName,
   NO_QUOTA,
   type Quota,
-  type AclBinding,
   USER_NAME_RULE,
 } from "../common/mod.ts";
 import type { CommandOf, ScramCredential } from "./command.ts";

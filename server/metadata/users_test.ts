@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { isUserName, NO_QUOTA, type AclBinding } from "../common/mod.ts";
+import { type AclBinding, isUserName, NO_QUOTA } from "../common/mod.ts";
 import {
   type Command,
   type CommandOf,

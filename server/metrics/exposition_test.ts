@@ -24,14 +24,16 @@ Deno.test("formatMetrics() writes each metric that has samples, as text and as J
   assert.deepEqual(
     (await formatMetrics(tables, { format: PROMETHEUS_FORMAT, turns })).split("\n"),
     [
-      ...["# HELP a_total A.", "# TYPE a_total counter", "a_total 7"],
-      ...["# HELP up C.", "# TYPE up gauge", 'up{topic="a\\\\b\\"c"} 1'],
-      ...[
-        "# HELP d_seconds D.",
-        "# TYPE d_seconds summary",
-        'd_seconds{quantile="0.5"} 0.0015',
-        "",
-      ],
+      "# HELP a_total A.",
+      "# TYPE a_total counter",
+      "a_total 7",
+      "# HELP up C.",
+      "# TYPE up gauge",
+      'up{topic="a\\\\b\\"c"} 1',
+      "# HELP d_seconds D.",
+      "# TYPE d_seconds summary",
+      'd_seconds{quantile="0.5"} 0.0015',
+      "",
     ],
   );
   assert.deepEqual(JSON.parse(await formatMetrics(tables, { format: JSON_FORMAT, turns })), {

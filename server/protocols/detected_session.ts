@@ -130,7 +130,9 @@ export class DetectedSession implements Session {
       const timer = mayAwaitResponse(first, this.#maxFrameBytes)
         ? clock.after(AMBIGUOUS_MS, () => this.#rejectAmbiguous())
         : null;
-      const end: number = !isCut && access.broker().isNotServing ? NOT_SERVING_READ_BYTES : FIRST_READ_BYTES;
+      const end: number = !isCut && access.broker().isNotServing
+        ? NOT_SERVING_READ_BYTES
+        : FIRST_READ_BYTES;
       const count = await connection.read(this.#first.subarray(this.#firstCount, end))
         .finally(() => timer?.cancel());
       if (count === null) return null;

@@ -15,7 +15,7 @@ import {
 } from "../../world/mod.ts";
 import { SeededRandom, SimClock, SimNetwork } from "../../tests/sim/world/mod.ts";
 import { type Broker, unavailableBroker } from "../broker/mod.ts";
-import { MemoryBudget, RequestBugs, type AclBinding, UnauthenticatedError } from "../common/mod.ts";
+import { type AclBinding, MemoryBudget, RequestBugs, UnauthenticatedError } from "../common/mod.ts";
 import { DecompressionBudget } from "../records/mod.ts";
 import { producedBatch } from "../../tests/helpers/records/mod.ts";
 import { UserQuotas } from "../quotas/mod.ts";
@@ -155,21 +155,17 @@ class Requests {
 
   #text(): Uint8Array {
     const request = this.#random.pick([
-      ...[
-        "PING",
-        "PUT t 1",
-        "PUT t 2",
-        "GET t",
-        "METRICS",
-        "nonsense",
-      ],
-      ...[
-        "STATE t",
-        `PUT t ${"x".repeat(5000)}`,
-        `AUTH ${this.#secret}`,
-        `AUTH ${this.#secret}`,
-        "",
-      ],
+      "PING",
+      "PUT t 1",
+      "PUT t 2",
+      "GET t",
+      "METRICS",
+      "nonsense",
+      "STATE t",
+      `PUT t ${"x".repeat(5000)}`,
+      `AUTH ${this.#secret}`,
+      `AUTH ${this.#secret}`,
+      "",
     ]);
     const writer = new FrameWriter();
     writer.addFrame(encoder.encode(request));
@@ -218,8 +214,11 @@ class Requests {
     const login = `Authorization: Basic ${btoa(`alice:${this.#secret}`)}\r\n`;
     const head = `HTTP/1.1\r\nHost: localhost\r\n${this.#random.below(4) === 0 ? "" : login}`;
     return encoder.encode(this.#random.pick([
-      ...[`GET /live ${head}\r\n`, `GET /v1/topics ${head}\r\n`, `GET /nothing ${head}\r\n`],
-      ...[`GET /v1/topics/t/messages?offset=0 ${head}\r\n`, `GET /openapi.json ${head}\r\n`],
+      `GET /live ${head}\r\n`,
+      `GET /v1/topics ${head}\r\n`,
+      `GET /nothing ${head}\r\n`,
+      `GET /v1/topics/t/messages?offset=0 ${head}\r\n`,
+      `GET /openapi.json ${head}\r\n`,
       `GET /v1/topics/t/messages/live?offset=0 ${head}\r\n`,
       `POST /v1/topics/t/messages ${head}Content-Length: 5\r\n\r\nhello`,
     ]));
@@ -284,12 +283,10 @@ async function run(seed: number): Promise<void> {
       text: openText(parts),
       kafka: openKafka({ ...parts, self: { nodeId: 1, addresses: [ADDRESS] } }),
       http: openHttp({
-        ...{
-          ...parts,
-          isEncrypted: false,
-          loadConsole: null,
-          hasPublicMetrics: false,
-        },
+        ...parts,
+        isEncrypted: false,
+        loadConsole: null,
+        hasPublicMetrics: false,
         names: () => ({ ownNames: [], isLocal: false }),
         reports: () => broker,
       }),

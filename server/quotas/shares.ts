@@ -64,6 +64,8 @@ export function fairCap(amounts: readonly number[], max: number): number {
 }
 
 /** How much more an owner may have of `max`, if it has `used`, and all owners together have `total`. */
-export function capacityIn({ max, total, used }: { max: number; total: number; used: number }): number {
+export function capacityIn(
+  { max, total, used }: { max: number; total: number; used: number },
+): number {
   return Math.floor((PER_FREE * (max - total) - used) / (PER_FREE + 1));
 }

@@ -8,9 +8,9 @@ import {
   checkProducedBatch,
   type Codec,
   CODECS,
+  DecompressionBudget,
   mustBeReadable,
   type RecordBatchError,
-  DecompressionBudget,
 } from "./mod.ts";
 import { encodeBatch, recordedBatches } from "../../tests/helpers/records/mod.ts";
 import { decompressRecords } from "./codecs.ts";
@@ -38,7 +38,10 @@ function recordsOf(value: Uint8Array, headers = 0): Uint8Array {
 }
 
 /** The code that the producer gets; `null`: none. */
-function codeFor(batch: Uint8Array, unpacking = new DecompressionBudget(new SimClock())): string | null {
+function codeFor(
+  batch: Uint8Array,
+  unpacking = new DecompressionBudget(new SimClock()),
+): string | null {
   try {
     mustBeReadable(batch, unpacking);
     return null;

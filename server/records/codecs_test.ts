@@ -62,7 +62,9 @@ const BOMBS: Readonly<Partial<Record<Codec, Uint8Array>>> = {
 for (const [codec, packed] of Object.entries(BOMBS) as [Codec, Uint8Array][]) {
   Deno.test(`decompressRecords() stops at its limit with ${codec}`, () => {
     assert.deepEqual(decompressRecords(codec, packed, BOMB_BYTES), bomb);
-    assert.throws(() => decompressRecords(codec, packed, BOMB_BYTES - 1), { code: "CORRUPT_MESSAGE" });
+    assert.throws(() => decompressRecords(codec, packed, BOMB_BYTES - 1), {
+      code: "CORRUPT_MESSAGE",
+    });
   });
 
   Deno.test(`decompressRecords() takes any bytes for ${codec}`, () => {

@@ -6,7 +6,7 @@
  */
 
 import { RecordReader } from "../../storage/mod.ts";
-import { mustBeKafkasLz4, decompressedLz4BytesMax } from "./lz4_frame.ts";
+import { decompressedLz4BytesMax, mustBeKafkasLz4 } from "./lz4_frame.ts";
 import { BATCH_HEADER_BYTES, type Codec, codecOf } from "./record_batch.ts";
 import { decompressedSnappyBytes } from "./snappy.ts";
 

@@ -34,8 +34,14 @@ const CHECKSUM_BYTES = 4;
 const LENGTH_BYTES = 4;
 const IS_PLAIN = 0x80000000;
 const BLOCK_BYTES_MAX: readonly (number | undefined)[] = [
-  ...[undefined, undefined, undefined, undefined],
-  ...[64 * 1024, 256 * 1024, 1024 * 1024, 4 * 1024 * 1024],
+  undefined,
+  undefined,
+  undefined,
+  undefined,
+  64 * 1024,
+  256 * 1024,
+  1024 * 1024,
+  4 * 1024 * 1024,
 ];
 /** Clients fill their blocks. Millions of tiny ones would take much more memory than the batch. */
 const BLOCKS_MAX = 2 ** 16;

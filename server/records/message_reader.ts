@@ -23,7 +23,7 @@ import {
   recordCountOf,
 } from "./record_batch.ts";
 import { BatchReader } from "./records.ts";
-import { ELEMENT_BYTES, type DecompressionBudget } from "./decompression_budget.ts";
+import { type DecompressionBudget, ELEMENT_BYTES } from "./decompression_budget.ts";
 
 /** Records as a log has them. Control records among them are skipped. */
 export interface StoredRecords {

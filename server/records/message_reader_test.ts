@@ -5,10 +5,10 @@ import {
   batchesIn,
   checkProducedBatch,
   decodeBatchHeader,
+  encodeValues,
   kafkaRecordsOf,
   type Message,
   messagesOf,
-  encodeValues,
   readMessages,
 } from "./mod.ts";
 import { addValues, encodeBatch } from "../../tests/helpers/records/mod.ts";
@@ -125,10 +125,14 @@ Deno.test("encodeValues() packs everything that can be read, run by run, within 
 
 Deno.test("encodeValues() needs no new memory for what text clients sent", () => {
   const messages = Array.from({ length: 3 }, () => ({
-    ...{ timestampMs: 1, key: null, value: new Uint8Array(9), headers: [] },
+    timestampMs: 1,
+    key: null,
+    value: new Uint8Array(9),
+    headers: [],
   }));
   const { bytes } = store([{ kind: "text", messages }, { kind: "control", messages }, {
-    ...{ kind: "entry", messages },
+    kind: "entry",
+    messages,
   }]);
   const limits = { offset: 0, count: 10, maxBytes: 1000 };
   assert.equal(encodeValues({ bytes, firstOffset: 0 }, limits).bytes.buffer, bytes.buffer);

@@ -56,8 +56,8 @@ import type {
   FenceResponse,
   LocatedBatch,
   Replicas,
-  ReplicateResponse,
   ReplicateListener,
+  ReplicateResponse,
   StreamedBatch,
   StreamTarget,
 } from "./follower/mod.ts";
@@ -215,7 +215,11 @@ function logOf({ generation = 0, partition, segment }: SegmentTarget): SegmentTa
  * A segment may be fenced while its answer waits for the others. That is safe, as if the network had delayed the
  * answer: what it acknowledges was durable before the fence, so the fence's answer has it too.
  */
-function takeAll(replicas: Replicas, from: number, reader: NameReader): Promise<ReplicateResponse[]> {
+function takeAll(
+  replicas: Replicas,
+  from: number,
+  reader: NameReader,
+): Promise<ReplicateResponse[]> {
   const call = new TakenCall(replicas);
   const messages: TakenMessage[] = listOf();
   while (reader.remainingBytes > 0) messages.push(new TakenMessage(call, reader));

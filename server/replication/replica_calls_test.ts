@@ -5,8 +5,8 @@ import { loopbackPeers } from "../../tests/helpers/rpc/mod.ts";
 import type { Peers } from "../rpc/mod.ts";
 import type { Clock } from "../../world/mod.ts";
 import type {
-  ReplicateResponse,
   ReplicateListener,
+  ReplicateResponse,
   StreamedBatch,
   StreamTarget,
 } from "./follower/mod.ts";
@@ -26,7 +26,9 @@ function setUp() {
     calls.at(-1)!.push(`${target.topic} ${position} ${batch.count}`);
     const end = position + batch.count;
     if (target.topic === "full") return listener.onResponse("failed");
-    const answer: ReplicateResponse = target.topic === "refusing" ? "refused" : { end, durable: end };
+    const answer: ReplicateResponse = target.topic === "refusing"
+      ? "refused"
+      : { end, durable: end };
     queueMicrotask(() => listener.onResponse(answer));
   };
   const clock = {} as Clock;

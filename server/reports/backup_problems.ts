@@ -74,7 +74,9 @@ export function backupProblems(statuses: readonly BucketStatus[]): ClusterProble
 /** Raft's leader tells the others, so it knows most. */
 function newestOf(statuses: readonly BucketStatus[]): BucketReport | null {
   return statuses.find(({ id, raftLeader }) => id === raftLeader)?.bucket ??
-    statuses.flatMap(({ bucket }) => bucket ?? []).sort((a, b) => a.backupLagMs - b.backupLagMs)[0] ??
+    statuses.flatMap(({ bucket }) => bucket ?? []).sort((a, b) =>
+      a.backupLagMs - b.backupLagMs
+    )[0] ??
     null;
 }
 

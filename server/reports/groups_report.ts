@@ -86,7 +86,8 @@ export async function groupsReport(view: GroupsView): Promise<GroupReport[]> {
       }
     }
     heads.set(group, {
-      ...{ group, ...head },
+      group,
+      ...head,
       members: each.map(({ partitions: _, ...member }) => member),
     });
   }

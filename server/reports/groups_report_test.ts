@@ -41,7 +41,9 @@ Deno.test("groupsReport() counts what is there and not consumed", async () => {
 Deno.test("groupsReport() has the partitions of members, also where nothing was committed", async () => {
   const members: MembersReport[] = [
     {
-      ...{ group: "g", kind: "classic", state: "stable" },
+      group: "g",
+      kind: "classic",
+      state: "stable",
       members: [{ ...MEMBER, partitions: [["t", [0, 1]], ["gone", [0]]] }],
     },
     { group: "idle", kind: "classic", state: "empty", members: [] },

@@ -8,6 +8,7 @@ import { MAX_SNAPSHOT_BYTES } from "../../raft/mod.ts";
 import { partitionsMaxForMemory } from "../common/mod.ts";
 import { defineMetrics, gauge, highestUse, type Limit, type Metrics } from "../metrics/mod.ts";
 import {
+  ACLS_MAX,
   CLUSTER_PARTITIONS_MAX,
   CLUSTER_QUEUES_MAX,
   estimatedSnapshotBytes,
@@ -15,7 +16,6 @@ import {
   openSegmentOf,
   type PartitionInfo,
   QUEUE_PARTITIONS_MAX,
-  ACLS_MAX,
   TOPIC_QUEUES_MAX,
   totalSegmentsOf,
   USERS_MAX,

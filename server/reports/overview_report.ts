@@ -99,7 +99,11 @@ export async function overviewReport(
     if (recent.length >= 2 * RECENT_PARTITIONS) recent = newestOf(recent);
   }
   return {
-    ...{ topics: topics.size, partitions, segments, urgentCount, isRestored },
+    topics: topics.size,
+    partitions,
+    segments,
+    urgentCount,
+    isRestored,
     misplaced: misplaced.counts,
     expectedNodes: state.expectedNodes,
     notBackedUp: { count: notBackedUp.size, names: [...notBackedUp].slice(0, UNHEALTHY_MAX) },

@@ -29,9 +29,9 @@
 
 import type { SegmentState, TopicState } from "../../client/report_types.ts";
 import {
-  logStartOffsetOf,
   isFolded,
   isLossy,
+  logStartOffsetOf,
   openSegmentOf,
   type PartitionInfo,
   retentionIn,

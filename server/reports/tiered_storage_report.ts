@@ -31,7 +31,10 @@ export interface TieredStorageReport {
 /** `backup`: `null` on a node without a bucket. */
 export function tieredStorageReport(
   state: MetadataState,
-  { backup, clusterId }: { backup: { restorePointMs: number | null } | null; clusterId: string | null },
+  { backup, clusterId }: {
+    backup: { restorePointMs: number | null } | null;
+    clusterId: string | null;
+  },
 ): TieredStorageReport {
   const counts = { offloadedSegments: 0, offloadedBytes: 0, rehydratingSegments: 0 };
   const others: Record<string, number> = {}, own = backupFolderOf(state, clusterId ?? "");

@@ -6,9 +6,9 @@
 
 import type { PartitionRow } from "../common/mod.ts";
 import {
-  logStartOffsetOf,
   isInternal,
   isLossy,
+  logStartOffsetOf,
   openSegmentOf,
   type PartitionInfo,
   type SegmentInfo,

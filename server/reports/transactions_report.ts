@@ -82,7 +82,13 @@ export async function transactionsReport(view: TransactionsView): Promise<Transa
   for (const { producerId, startedMs, ...known } of await view.calls.list()) {
     const { groups, owner, partitions, state, timeoutMs, transactionalId: id } = known;
     rows.set(`${producerId}`, {
-      ...{ id, producerId: `${producerId}`, owner, timeoutMs, partitions, groups, waiting: [] },
+      id,
+      producerId: `${producerId}`,
+      owner,
+      timeoutMs,
+      partitions,
+      groups,
+      waiting: [],
       state: state === "committing" || state === "aborting" ? state : "open",
       openMs: Math.max(0, Math.round(view.wallMs - startedMs)),
     });

@@ -9,12 +9,27 @@ import {
 } from "./transactions_report.ts";
 
 const OPEN: OpenTransaction = {
-  ...{ partition: "orders/1", topicEpoch: 1, producerId: 7n, producerEpoch: 0, transaction: 5n },
-  ...{ lastSequence: 0, silentMs: 0, openFrom: 10, openMs: 30_000, endOffset: 14 },
+  partition: "orders/1",
+  topicEpoch: 1,
+  producerId: 7n,
+  producerEpoch: 0,
+  transaction: 5n,
+  lastSequence: 0,
+  silentMs: 0,
+  openFrom: 10,
+  openMs: 30_000,
+  endOffset: 14,
 };
 const KNOWN: TransactionReport = {
-  ...{ transactionalId: "billing-1", producerId: 7n, epoch: 0, state: "open", owner: "alice" },
-  ...{ timeoutMs: 60_000, startedMs: 1000, partitions: ["orders/1"], groups: [] },
+  transactionalId: "billing-1",
+  producerId: 7n,
+  epoch: 0,
+  state: "open",
+  owner: "alice",
+  timeoutMs: 60_000,
+  startedMs: 1000,
+  partitions: ["orders/1"],
+  groups: [],
 };
 
 /** What `check` says. `isStillOpen`: when the partition is asked again. */

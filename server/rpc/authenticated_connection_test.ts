@@ -30,7 +30,9 @@ function connectionOver(sent: Uint8Array[], received: Uint8Array[] = []): Connec
 function sideOf(connection: Connection, isCaller: boolean, packetMac: PacketMac | null = null) {
   const [sendKey, receiveKey] = isCaller ? [ours, theirs] : [theirs, ours];
   return new AuthenticatedConnection(connection, {
-    ...{ packetMac, sendKey, receiveKey },
+    packetMac,
+    sendKey,
+    receiveKey,
     arrived: new Uint8Array(0),
   });
 }

@@ -7,8 +7,8 @@
 import { assert } from "../../world/mod.ts";
 import {
   isBug,
-  rejectionOf,
   RejectedError,
+  rejectionOf,
   type RequestBugs,
   RpcCode,
   RpcRejection,

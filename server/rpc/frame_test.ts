@@ -128,7 +128,8 @@ Deno.test("FrameReader puts long bodies into the memory that it is given", () =>
   fc.assert(
     fc.property(fc.array(frame, { maxLength: 6 }), pieces, (specs, sizes) => {
       const expected = specs.map(({ lengthBytes, ...header }, i) => ({
-        ...{ ...header, method: 0 },
+        ...header,
+        method: 0,
         body: new Uint8Array(lengthBytes).fill(i + 1),
       }));
       const given: Uint8Array[] = [];

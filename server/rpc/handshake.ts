@@ -202,10 +202,17 @@ export class HandshakeRejectedError extends Error {
 
 /** What follows magic and version in `hello` and `welcome`. */
 const HELLO = struct<NodeIdentity & Opening>({
-  ...{ purpose: oneOf(["stream", "visit"]), hasPacketMac: bool, nonce: uuid, forNode: u32 },
+  purpose: oneOf(["stream", "visit"]),
+  hasPacketMac: bool,
+  nonce: uuid,
+  forNode: u32,
   claim: struct({ kind: u8, endS: u64 }),
-  ...{ nodeId: u32, clusterId: uuid, incarnation: uuid, nodeEpoch: uuid },
-  ...{ raftAddress: address, clientAddress: address },
+  nodeId: u32,
+  clusterId: uuid,
+  incarnation: uuid,
+  nodeEpoch: uuid,
+  raftAddress: address,
+  clientAddress: address,
   pastNodeEpochs: struct({ confirmed: orNull(uuid), pending: list(uuid) }),
   rollbackCounter: u64,
 });

@@ -212,7 +212,10 @@ async function meet(
   const accepting = acceptHandshake(server, { ...shared, self: () => identity, keys: keys.other });
   const self = () => ({ ...identity, nodeId: 1 });
   const beginning = initiateHandshake(client, {
-    ...{ ...shared, forNode, self, keys: keys.caller },
+    ...shared,
+    forNode,
+    self,
+    keys: keys.caller,
     purpose: "stream",
   });
   const [begun] = await world.settle(Promise.allSettled([beginning, accepting]));

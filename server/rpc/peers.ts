@@ -463,7 +463,9 @@ class PeerLink {
     const connection = await this.#options.network.connect(this.address, { timeoutMs });
     const { hello, ...session } = await initiateHandshake(connection, {
       ...this.#options,
-      ...{ timeoutMs, purpose: "stream", forNode: this.nodeId },
+      timeoutMs,
+      purpose: "stream",
+      forNode: this.nodeId,
     });
     if (this.#isStopped) return connection.close();
     this.hello = hello;

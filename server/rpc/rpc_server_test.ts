@@ -151,8 +151,12 @@ Deno.test("RpcServer logs once that it can't accept nodes", async () => {
   const { identity, close } = await startNode(world, 1);
   const server = await RpcServer.listen({
     wrongPasswords: { delay: () => Promise.resolve(), note: () => {} },
-    ...{ clock: world.clock, random: world.random, logger, address: listener.address },
-    ...{ keys: NO_KEYS, self: () => identity },
+    clock: world.clock,
+    random: world.random,
+    logger,
+    address: listener.address,
+    keys: NO_KEYS,
+    self: () => identity,
     network: { ...world.network(1), listen: () => Promise.resolve(listener) },
     admit: () => ({ ok: true }),
     handler: () => {},

@@ -641,7 +641,9 @@ Deno.test("RpcServer closes connections that don't send a handshake, and continu
   const hello = encodeFrame(
     { kind: FrameKind.hello, method: 0, callId: 0 },
     encodeHello(node.identity, {
-      ...{ purpose: "stream", nonce: NO_CLUSTER, forNode: 1 },
+      purpose: "stream",
+      nonce: NO_CLUSTER,
+      forNode: 1,
       hasPacketMac: false,
       claim: { kind: 0, endS: 0 },
     }),

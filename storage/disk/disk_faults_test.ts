@@ -274,8 +274,18 @@ async function runTraced(
   for (let i = 0; i < 4; i++) await Deno.writeFile(`${data}/f${i}`, new Uint8Array(0));
   const { ok, text } = await run(
     "strace",
-    ...["-f", "-qq", "-o", trace, ...options.strace],
-    ...[Deno.execPath(), "run", "-A", CHILD, data, options.backend, String(options.writes)],
+    "-f",
+    "-qq",
+    "-o",
+    trace,
+    ...options.strace,
+    Deno.execPath(),
+    "run",
+    "-A",
+    CHILD,
+    data,
+    options.backend,
+    String(options.writes),
   );
   assert(ok, text);
   const lines = (await Deno.readTextFile(trace)).split("\n");
@@ -383,7 +393,9 @@ Deno.test({
       const { ok, text } = await run(
         "prlimit",
         "--nofile=256:256",
-        ...[Deno.execPath(), "eval", program],
+        Deno.execPath(),
+        "eval",
+        program,
       );
       assert(ok, text);
       assert.equal(text, "NoSpace,NoSpace,NoSpace");
@@ -417,7 +429,9 @@ Deno.test({
       const { ok, text } = await run(
         "prlimit",
         "--nofile=256:256",
-        ...[Deno.execPath(), "eval", program],
+        Deno.execPath(),
+        "eval",
+        program,
       );
       assert(ok, text);
       assert.equal(text, "written,written,written");
@@ -454,7 +468,9 @@ Deno.test({
       const { ok, text } = await run(
         "prlimit",
         "--nofile=256:256",
-        ...[Deno.execPath(), "eval", program],
+        Deno.execPath(),
+        "eval",
+        program,
       );
       assert(ok, text);
       assert.deepEqual(text.split("\n"), ["write NoSpace 1", "write NoSpace 1"]);
@@ -469,16 +485,14 @@ testBackends(
       const { ok, text } = await run(
         "prlimit",
         `--fsize=${LIMIT_BYTES}`,
-        ...[
-          Deno.execPath(),
-          "run",
-          "-A",
-          CHILD,
-          directory,
-          backend,
-          "1",
-          String(LIMIT_BYTES - 100),
-        ],
+        Deno.execPath(),
+        "run",
+        "-A",
+        CHILD,
+        directory,
+        backend,
+        "1",
+        String(LIMIT_BYTES - 100),
       );
       assert(ok, text);
       assert.deepEqual(JSON.parse(text).outcomes, [0, 1, 2, 3].map((i) => `write NoSpace f${i}`));

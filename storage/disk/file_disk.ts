@@ -15,7 +15,7 @@ import {
 import { settle } from "./calls.ts";
 import { DirectoryDisk } from "./directory.ts";
 import { diskErrorFrom } from "./disk_errors.ts";
-import { onCommitStarted, onCommitEnded, release } from "./open_file.ts";
+import { onCommitEnded, onCommitStarted, release } from "./open_file.ts";
 
 /** Number of reads that run at the same time in the thread pool. */
 const READS_AT_ONCE = 8;

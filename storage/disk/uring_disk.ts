@@ -36,9 +36,9 @@ import { openDescriptor } from "./calls.ts";
 import { DirectoryDisk, type DirectoryDiskOptions } from "./directory.ts";
 import { diskError } from "./disk_errors.ts";
 import {
-  onCommitStarted,
-  onCommitEnded,
   markWritten,
+  onCommitEnded,
+  onCommitStarted,
   type OpenFile,
   release,
 } from "./open_file.ts";

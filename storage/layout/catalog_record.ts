@@ -43,7 +43,12 @@ import {
 import { DURABILITY, ORDINAL, POINT } from "./checkpoint.ts";
 import type { LogPoint } from "./extent.ts";
 import { type DataFields, DataRecords } from "./data_records.ts";
-import { dropTrimmedCorruptRanges, type LogImage, newLogImage, type StoreImage } from "./store_image.ts";
+import {
+  dropTrimmedCorruptRanges,
+  type LogImage,
+  newLogImage,
+  type StoreImage,
+} from "./store_image.ts";
 import type { Durability } from "../common/mod.ts";
 
 /** A change to the set of logs and extents. */
@@ -96,16 +101,31 @@ const FIELDS: { readonly [Kind in CatalogRecord["kind"]]: Field<Omit<RecordOf<Ki
   created: struct({ logId: u32, name: string, durability: orNull(DURABILITY) }),
   deleted: struct({ logId: u32 }),
   extent: struct({
-    ...{ logId: u32, fileNumber: u32, start: u64, sizeBytes: u64, generation: u32, first: POINT },
-    ...{ previousBytes: ORDINAL, previousUsedBytes: u64, previousLastControl: ORDINAL },
+    logId: u32,
+    fileNumber: u32,
+    start: u64,
+    sizeBytes: u64,
+    generation: u32,
+    first: POINT,
+    previousBytes: ORDINAL,
+    previousUsedBytes: u64,
+    previousLastControl: ORDINAL,
   }),
   tailTruncated: struct({
-    ...{ logId: u32, end: POINT, extents: u32, sizeBytes: u64, usedBytes: u64 },
+    logId: u32,
+    end: POINT,
+    extents: u32,
+    sizeBytes: u64,
+    usedBytes: u64,
     lastControl: ORDINAL,
   }),
   headTrimmed: struct({ logId: u32, start: POINT, extents: u32 }),
   data: struct({
-    ...{ logId: u32, position: u64, offset: u64, count: u32, entryCount: u32 },
+    logId: u32,
+    position: u64,
+    offset: u64,
+    count: u32,
+    entryCount: u32,
     extentsSyncedPosition: u64,
   }),
 };

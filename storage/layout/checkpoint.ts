@@ -88,12 +88,25 @@ export const DURABILITY: Field<Durability> = mapped(
   },
 );
 const HEAD = struct<Omit<StoreImage, "coldList" | "logs">>({
-  ...{ sequence: u64, storeId: string, salt: u32, journalEpoch: u32, nextGeneration: u32 },
-  ...{ nextLogId: u32, isClean: bool, bootId: string, durability: DURABILITY },
+  sequence: u64,
+  storeId: string,
+  salt: u32,
+  journalEpoch: u32,
+  nextGeneration: u32,
+  nextLogId: u32,
+  isClean: bool,
+  bootId: string,
+  durability: DURABILITY,
 });
 const EXTENT_LOCATION = struct<Omit<ExtentImage, "closed" | "hasStaleTail">>({
-  ...{ fileNumber: u32, start: u64, sizeBytes: u64, journalEpoch: u32, generation: u32 },
-  ...{ first: POINT, usedBytes: u64, lastControl: ORDINAL },
+  fileNumber: u32,
+  start: u64,
+  sizeBytes: u64,
+  journalEpoch: u32,
+  generation: u32,
+  first: POINT,
+  usedBytes: u64,
+  lastControl: ORDINAL,
 });
 const EXTENT: Field<ExtentImage> = {
   write(out, extent) {
@@ -106,10 +119,19 @@ const EXTENT: Field<ExtentImage> = {
     return extent;
   },
 };
-const DAMAGE = struct<CorruptRangeImage>({ fileNumber: u32, fileOffset: u64, first: POINT, next: POINT });
+const DAMAGE = struct<CorruptRangeImage>({
+  fileNumber: u32,
+  fileOffset: u64,
+  first: POINT,
+  next: POINT,
+});
 const LOG_HEAD = {
-  ...{ id: u32, name: string, durability: orNull(DURABILITY), isUncertain: bool },
-  ...{ start: POINT, known: POINT },
+  id: u32,
+  name: string,
+  durability: orNull(DURABILITY),
+  isUncertain: bool,
+  start: POINT,
+  known: POINT,
 };
 const LOG_WITHOUT_LISTS = struct<Omit<LogImage, "cold" | "damage" | "extents">>(LOG_HEAD);
 const LOG = struct<Omit<LogImage, "cold">>({

@@ -6,8 +6,13 @@ const FIRST = { position: 0, offset: 0, payload: 0 };
 function extentWith(points: number): Extent {
   const extent = new Extent({
     file: new DataFile(1, null),
-    ...{ start: 0, sizeBytes: 4096, journalEpoch: 1, generation: 1, first: FIRST },
-    ...{ usedBytes: 4096, lastControl: -1 },
+    start: 0,
+    sizeBytes: 4096,
+    journalEpoch: 1,
+    generation: 1,
+    first: FIRST,
+    usedBytes: 4096,
+    lastControl: -1,
   });
   extent.index = new FrameIndex();
   for (let at = 1; at <= points; at++) extent.index.add({ ...FIRST, position: at }, at);

@@ -139,7 +139,8 @@ export class Walrus implements AsyncDisposable {
     try {
       const mayUseReserve = (_log: string, isControl: boolean) => isControl;
       const store = await openLogStore(world, {
-        ...{ durability, bootId },
+        durability,
+        bootId,
         // Tiny stores, which tests have, have no room for a reserve.
         ...(limits === undefined
           ? { reserve: { bytes: RESERVE_BYTES, mayUseReserve } }

@@ -68,11 +68,19 @@ function cursorAt(frames: LocatedFrames, parts: FrameReaderParts): ExtentCursor 
     }
   };
   const extent = new Extent({
-    ...{ ...frames, file: new DataFile(0, { name, handle: -1, sizeBytes: 0 }), first: at },
-    ...{ sizeBytes: endLocation, usedBytes: endLocation, lastControl: -1 },
+    ...frames,
+    file: new DataFile(0, { name, handle: -1, sizeBytes: 0 }),
+    first: at,
+    sizeBytes: endLocation,
+    usedBytes: endLocation,
+    lastControl: -1,
   });
   return new ExtentCursor(extent, { disk: { read }, key: { crc: parts.crc32c, salt } }, {
-    ...{ logId, at, place, endLocation, window },
+    logId,
+    at,
+    place,
+    endLocation,
+    window,
     windowBytes: Math.max(window.length, FRAME_HEADER_BYTES),
   });
 }

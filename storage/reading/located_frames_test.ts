@@ -64,6 +64,7 @@ Deno.test("readFrames() fails when another log has got the space, with the same 
   await clock.settle(store.delete("first"));
   const other = (await clock.settle((await filled(site, "second")).locate(0, 1)))!;
   // Wherever the store has put it: these are the bytes that a late read could meet.
-  const { endLocation, fileName, start } = other, late = { ...frames, endLocation, fileName, start };
+  const { endLocation, fileName, start } = other,
+    late = { ...frames, endLocation, fileName, start };
   await assert.rejects(clock.settle(bytesAt(site, late)), UnreadableFramesError);
 });

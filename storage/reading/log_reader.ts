@@ -117,9 +117,18 @@ export class LogReader {
       const end = Math.min(to, written), { generation, journalEpoch, start } = extent;
       if (end <= from) throw new StaleRead();
       return {
-        ...{ from, to: end, fileName: extent.file.name, start, at, place, endLocation },
+        from,
+        to: end,
+        fileName: extent.file.name,
+        start,
+        at,
+        place,
+        endLocation,
         lengthBytes: (endLocation - place) * (end - from) / (written - at.position),
-        ...{ logId: log.id, journalEpoch, generation, salt: this.#store.key.salt },
+        logId: log.id,
+        journalEpoch,
+        generation,
+        salt: this.#store.key.salt,
       };
     });
   }

@@ -103,7 +103,8 @@ async function mayBeLink(
   const header = new FrameHeader();
   decodeFrameHeader(new DataView(buffer.buffer), 0, header);
   const end = frameEnd(usedBytes, header.bodyBytes);
-  const isHeaderComplete = header.logId === CATALOG_LOG_ID && header.journalEpoch === journalEpoch &&
+  const isHeaderComplete = header.logId === CATALOG_LOG_ID &&
+    header.journalEpoch === journalEpoch &&
     header.generation === generation && header.count > 0 && header.entryCount === 0 &&
     header.firstPosition === position && header.firstOffset === 0 && header.lag <= position &&
     !header.isContinued && end <= sizeBytes;
@@ -261,7 +262,10 @@ class ContinuationSearch {
     const place = { fileNumber: file.number, start, sizeBytes };
     const image = { ...this.#last, ...place, generation: header.generation, first: at };
     const cursor = cursorOver(image, this.#world, {
-      ...{ logId: CATALOG_LOG_ID, at, place: 0, windowBytes: WINDOW_BYTES },
+      logId: CATALOG_LOG_ID,
+      at,
+      place: 0,
+      windowBytes: WINDOW_BYTES,
     });
     while (await cursor.judge() === "frame") {
       const { firstPosition, lag } = cursor.header;

@@ -137,7 +137,9 @@ Deno.test("verifyStore() names a data file that is missing, and reads what the o
   const before = filesOf(drive);
   drive.kill();
   const report = await verifyStore({
-    ...{ disk: drive.mount(), clock: new RealClock(), crc: crc32cByTables },
+    disk: drive.mount(),
+    clock: new RealClock(),
+    crc: crc32cByTables,
     limits: TINY_LIMITS,
   });
   assert.deepEqual(report?.missing, [`${name} is missing`]);

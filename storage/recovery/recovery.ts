@@ -24,8 +24,8 @@ import {
   type DataRecords,
   decodeCatalogRecord,
   decodeCheckpoint,
-  type ExtentImage,
   dropTrimmedCorruptRanges,
+  type ExtentImage,
   FRAME_HEADER_BYTES,
   isLostSector,
   isSectorStart,
@@ -39,11 +39,11 @@ import {
 } from "../layout/mod.ts";
 import {
   CorruptJournalError,
-  type Crc32c,
   type CorruptRange,
+  type Crc32c,
   ForeignDirectoryError,
-  preserveDirectoryAdvice,
   MissingFileError,
+  preserveDirectoryAdvice,
   RecordReader,
   type RecoveryReport,
 } from "../common/mod.ts";
@@ -294,7 +294,12 @@ class Recovery {
     if (isContinued !== "synced") return;
     const { file, fileOffset } = place;
     if (!this.#world.isReadOnly) throw new CorruptJournalError(position, file, fileOffset);
-    this.catalogCorruption = { firstPosition: position, endPosition: position + 1, file, fileOffset };
+    this.catalogCorruption = {
+      firstPosition: position,
+      endPosition: position + 1,
+      file,
+      fileOffset,
+    };
   }
 
   /** Scans the logs' tails. Most end where the checkpoint says. One small read per log shows that, many in one call. */

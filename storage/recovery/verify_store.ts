@@ -18,7 +18,7 @@ import {
   resolveLimits,
   type StorageLimits,
 } from "../layout/mod.ts";
-import { type Crc32c, type CorruptRange, payloadBytesOf, RecordReader } from "../common/mod.ts";
+import { type CorruptRange, type Crc32c, payloadBytesOf, RecordReader } from "../common/mod.ts";
 import { LogState, toCorruptRange } from "../writing/mod.ts";
 import { readCheckpoint, recover } from "./recovery.ts";
 import { SalvageReader } from "../reading/mod.ts";
@@ -112,10 +112,19 @@ export async function verifyStore(
   const files = await DataFiles.open(disk, limits);
   const reads = new SalvageReader(disk);
   try {
-    const { image, journaled, catalogCorruption, missing, report } = await recover(checkpoint, files, {
-      ...{ disk: reads, clock, logger, crc, limits, bootId },
-      isReadOnly: true,
-    });
+    const { image, journaled, catalogCorruption, missing, report } = await recover(
+      checkpoint,
+      files,
+      {
+        disk: reads,
+        clock,
+        logger,
+        crc,
+        limits,
+        bootId,
+        isReadOnly: true,
+      },
+    );
     const key = { crc, salt: image.salt };
     const verifier = new Verifier({ disk: reads, files, key }, taker);
     const logs: VerifiedLog[] = [];

@@ -279,7 +279,9 @@ export class CheckpointManager {
   #maybeGrowAhead(): void {
     const { clock, files, limits } = this.#store;
     if (files.totalBytes < GROW_AHEAD_FILES_MIN * limits.fileBytesMin) return;
-    if (files.hasCapacityFor(2 * limits.extentBytesMax) || clock.nowMs() < this.#growAheadAtMs) return;
+    if (files.hasCapacityFor(2 * limits.extentBytesMax) || clock.nowMs() < this.#growAheadAtMs) {
+      return;
+    }
     this.#growAheadAtMs = Infinity;
     const growing = files.grow(limits.extentBytesMax).then(
       () => void (this.#growAheadAtMs = -Infinity),

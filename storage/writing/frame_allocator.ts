@@ -191,7 +191,9 @@ export class FrameAllocator {
     const place = extent.laidOutBytes;
     // Later `null` means that it was dropped.
     if (place === 0) extent.index = FrameIndex.NO_POINTS;
-    if (extent.index !== null && place - extent.index.lastFrameLocation >= limits.indexStrideBytes) {
+    if (
+      extent.index !== null && place - extent.index.lastFrameLocation >= limits.indexStrideBytes
+    ) {
       if (extent.index === FrameIndex.NO_POINTS) extent.index = new FrameIndex();
       extent.index.add(laidOut, place);
       indexes.markUsed(extent);

@@ -272,7 +272,9 @@ function setWritten(log: LogState, { offset, payload, position }: Readonly<LogPo
 }
 
 /** A damaged range as callers see it. */
-export function toCorruptRange({ first, next, fileNumber, fileOffset }: CorruptRangeImage): CorruptRange {
+export function toCorruptRange(
+  { first, next, fileNumber, fileOffset }: CorruptRangeImage,
+): CorruptRange {
   return {
     firstPosition: first.position,
     endPosition: next.position,

@@ -237,8 +237,10 @@ class Member {
     const { onResponse, random } = this.#parts;
     const coordinator = this.#coordinator ??= await this.#find();
     const request = {
-      ...{ groupId: GROUP, protocolType: "consumer" },
-      ...{ sessionTimeoutMs: SESSION_MS, rebalanceTimeoutMs: REBALANCE_MS },
+      groupId: GROUP,
+      protocolType: "consumer",
+      sessionTimeoutMs: SESSION_MS,
+      rebalanceTimeoutMs: REBALANCE_MS,
       protocols: [{ name: "any", metadata: new Uint8Array(0) }],
     };
     let joined = await coordinator.ask("JoinGroup", 5, { ...request, memberId: this.#id });
@@ -299,8 +301,11 @@ class Member {
     const before = this.#identity;
     const owned = [{ topicId: this.#topicId, partitions: [...this.#places.keys()] }];
     const answer = await coordinator.ask("ConsumerGroupHeartbeat", 0, {
-      ...{ groupId: GROUP, memberId: this.#id, memberEpoch: this.#generation },
-      ...{ rebalanceTimeoutMs: REBALANCE_MS, subscribedTopicNames: [this.#parts.topic] },
+      groupId: GROUP,
+      memberId: this.#id,
+      memberEpoch: this.#generation,
+      rebalanceTimeoutMs: REBALANCE_MS,
+      subscribedTopicNames: [this.#parts.topic],
       topicPartitions: this.#places.size === 0 ? [] : owned,
     });
     const { assignment, errorCode, memberEpoch } = answer;
@@ -400,7 +405,9 @@ class Member {
     };
     const timer = clock.after(random.between(PATIENCE_MS.min, PATIENCE_MS.max), close);
     const answer = await ask("OffsetCommit", 9, {
-      ...{ groupId: GROUP, memberId, generationIdOrMemberEpoch: generationId },
+      groupId: GROUP,
+      memberId,
+      generationIdOrMemberEpoch: generationId,
       topics: [{ name: this.#parts.topic, partitions: [place] }],
     }).catch((error) => {
       onResponse(this.#name, `${commit.id} is given up`);

@@ -56,8 +56,12 @@ export class JobHistory {
 
   #of(job: string): JobRecord {
     const record = this.#jobs.get(job) ?? {
-      ...{ holds: [], dateMs: 0, isStored: false },
-      ...{ acceptedMs: Infinity, rejectedMs: Infinity, mayBeAccepted: false },
+      holds: [],
+      dateMs: 0,
+      isStored: false,
+      acceptedMs: Infinity,
+      rejectedMs: Infinity,
+      mayBeAccepted: false,
     };
     this.#jobs.set(job, record);
     return record;

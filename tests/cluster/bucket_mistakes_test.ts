@@ -144,7 +144,9 @@ Deno.test("A node with a wrong name, expired objects or a copy of its disk keeps
         );
         await until("the new folder is verified", async () => {
           const { tieredStorage, problems } = await operator.overview();
-          const isVerified = tieredStorage[0]!.startsWith(`the folder ${moved.folder} was verified`);
+          const isVerified = tieredStorage[0]!.startsWith(
+            `the folder ${moved.folder} was verified`,
+          );
           return isVerified && problems.length === 0;
         });
       };

@@ -14,9 +14,26 @@ Deno.test({
   fn: () =>
     inFolder(async (dir) => {
       const text = await runProgram(Deno.execPath(), [
-        ...["run", "-A", "--no-check", `${ROOT}bench/peers/main.ts`, "--dir", dir],
-        ...["--only", "load,partitions", "--partitions", "100", "--other", ROOT],
-        ...["--servers", "other,walrus", "--rounds", "2", "--seconds", "0.2", "--warm-up", "0"],
+        "run",
+        "-A",
+        "--no-check",
+        `${ROOT}bench/peers/main.ts`,
+        "--dir",
+        dir,
+        "--only",
+        "load,partitions",
+        "--partitions",
+        "100",
+        "--other",
+        ROOT,
+        "--servers",
+        "other,walrus",
+        "--rounds",
+        "2",
+        "--seconds",
+        "0.2",
+        "--warm-up",
+        "0",
       ]);
       match(text, /^\| load +\| batches\/s +(\| [\d.,]+ \(.*\) +){2}\| ≥ 5,000: (reached|MISSED)/m);
       match(text, /^\| partitions +\| many ÷ other's one .* ≥ 0.5: (reached|MISSED)/m);

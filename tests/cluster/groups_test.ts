@@ -185,7 +185,9 @@ Deno.test("Every node answers questions about groups, and does what no member as
     ];
     const commit = async (node: KafkaConnection, committedOffset: number) => {
       const { topics } = await node.ask("OffsetCommit", 7, {
-        ...{ groupId: other, memberId: "", generationIdOrMemberEpoch: -1 },
+        groupId: other,
+        memberId: "",
+        generationIdOrMemberEpoch: -1,
         topics: topicsWith({ committedOffset, committedMetadata: "note" }),
       });
       assert.equal(topics[0]!.partitions[0]!.errorCode, NONE);

@@ -72,17 +72,19 @@ Deno.test({
       const environment = { WALRUS_PASSWORD_FILE: `${folder}/password` };
       await withCluster(environment, async ({ clientPorts: [port] }) => {
         const { isDone, text } = await run(`${FOLDER}/bin/schemathesis`, [
-          ...["--config-file", `${folder}/schemathesis.toml`, "run", "--no-color"],
-          ...[
-            "--max-time",
-            `${SECONDS_MAX}`,
-            "--max-examples",
-            `${EXAMPLES}`,
-            "--header",
-            `Authorization: Basic ${btoa(":secret")}`,
-          ],
+          "--config-file",
+          `${folder}/schemathesis.toml`,
+          "run",
+          "--no-color",
+          "--max-time",
+          `${SECONDS_MAX}`,
+          "--max-examples",
+          `${EXAMPLES}`,
+          "--header",
+          `Authorization: Basic ${btoa(":secret")}`,
           // Live messages never end, a take waits for long, and a removed node could not be tested.
-          ...["--exclude-path-regex", "/live$|/nodes/"],
+          "--exclude-path-regex",
+          "/live$|/nodes/",
           `http://127.0.0.1:${port}/openapi.json`,
         ], folder); // where it keeps what it has found
         assert.ok(isDone, text.slice(-20_000));

@@ -24,7 +24,8 @@ async function post(
   let answer!: Answer;
   await until("a transaction is answered", async () => {
     const response = await fetch(`http://127.0.0.1:${port}/v1/transactions`, {
-      ...{ method: "POST", body: JSON.stringify(body) },
+      method: "POST",
+      body: JSON.stringify(body),
       headers: { "content-type": "application/json", ...headers },
     });
     answer = { status: response.status, json: await response.json() };

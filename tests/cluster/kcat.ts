@@ -14,7 +14,9 @@ export async function kcat(
 ): Promise<string[]> {
   const child = new Deno.Command("kcat", {
     args: ["-b", `127.0.0.1:${port}`, ...args],
-    ...{ stdin: "piped", stdout: "piped", stderr: "piped" },
+    stdin: "piped",
+    stdout: "piped",
+    stderr: "piped",
   }).spawn();
   const text = new Blob(input.map((line) => `${line}\n`));
   const [{ stderr, stdout, success }] = await Promise.all([

@@ -41,17 +41,28 @@ async function call(port: number, method: number, { as, keys, purpose }: Strange
   const connection = await new RealNetwork().connect({ ...here, port }, { timeoutMs });
   try {
     const session = await initiateHandshake(connection, {
-      ...{ clock, keys, purpose, timeoutMs, random: new RealRandom(), forNode: 0 },
+      clock,
+      keys,
+      purpose,
+      timeoutMs,
+      random: new RealRandom(),
+      forNode: 0,
       network: {},
       admit: () => ({ ok: true }),
       self: () => ({
-        ...{ ...as, nodeEpoch: crypto.randomUUID(), raftAddress: here, clientAddress: here },
+        ...as,
+        nodeEpoch: crypto.randomUUID(),
+        raftAddress: here,
+        clientAddress: here,
         // ⛔ With this, a single node once took itself for an older copy.
-        ...{ pastNodeEpochs: { confirmed: null, pending: [] }, rollbackCounter: 2 ** 40 },
+        pastNodeEpochs: { confirmed: null, pending: [] },
+        rollbackCounter: 2 ** 40,
       }),
     });
     const rpc = new RpcConnection(session.connection, session.reader, {
-      ...{ clock, onContact: () => {}, onClosed: () => {} },
+      clock,
+      onContact: () => {},
+      onClosed: () => {},
     });
     rpc.start();
     await rpc.call(method, GRANT, { timeoutMs });

@@ -15,7 +15,11 @@ const NEW_CONNECTIONS = 1500;
 const BUSY_CLIENTS = 50;
 
 /** Sends bytes and returns the first `countMin` bytes of the answer, or all if the node closes the connection. */
-async function responseTo(port: number, request: Uint8Array, countMin: number): Promise<Uint8Array> {
+async function responseTo(
+  port: number,
+  request: Uint8Array,
+  countMin: number,
+): Promise<Uint8Array> {
   using connection = await Deno.connect({ hostname: "127.0.0.1", port });
   await connection.write(request);
   return await readMin(connection, countMin);
@@ -100,8 +104,12 @@ Deno.test("One port serves all protocols", async (t) => {
     await step("Silent and garbage connections disturb nobody", async () => {
       const others: RawClient[] = [];
       const beginnings = [
-        ...[new Uint8Array(0), HALF_TLS_HELLO.subarray(0, 5), API_VERSIONS.subarray(0, 4)],
-        ...[Uint8Array.of(0), new Uint8Array(300).fill(255), latin("hello\r\n")],
+        new Uint8Array(0),
+        HALF_TLS_HELLO.subarray(0, 5),
+        API_VERSIONS.subarray(0, 4),
+        Uint8Array.of(0),
+        new Uint8Array(300).fill(255),
+        latin("hello\r\n"),
       ];
       for (let i = 0; i < SILENT; i++) {
         const client = await RawClient.connect(port);

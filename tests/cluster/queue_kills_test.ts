@@ -96,7 +96,12 @@ class Clients {
       if (!taken || taken.jobs.length === 0) continue;
       const holds = taken.jobs.map(({ partition, receipt, value }) =>
         this.history.taken({
-          ...{ job: `${value}`, partition, receipt, askedMs, gotMs: nowMs(), dateMs: Date.now() },
+          job: `${value}`,
+          partition,
+          receipt,
+          askedMs,
+          gotMs: nowMs(),
+          dateMs: Date.now(),
           untilMs: askedMs + LEASE_MS,
         })
       );

@@ -6,7 +6,12 @@
 
 import assert from "node:assert/strict";
 import { type Job, WalrusClient } from "../../client/mod.ts";
-import type { JobResults, Jobs, QueueDetails, RedriveResult } from "../../server/protocols/http/api.ts";
+import type {
+  JobResults,
+  Jobs,
+  QueueDetails,
+  RedriveResult,
+} from "../../server/protocols/http/api.ts";
 import { PATIENT } from "../helpers/client/mod.ts";
 import { pause, until, withCluster } from "./mod.ts";
 

@@ -121,14 +121,17 @@ const LIMITS: Readonly<Record<string, string | number>> = {
   "rights": "server/metadata/users.ts ACLS_MAX",
   "members of a group": "server/features/groups/group.ts MEMBERS_MAX",
   "what the members of a group say": "server/features/groups/group.ts GROUP_BYTES_MAX",
-  "regular expressions that groups subscribe by": "server/features/groups/topic_catalog.ts PATTERNS_MAX",
+  "regular expressions that groups subscribe by":
+    "server/features/groups/topic_catalog.ts PATTERNS_MAX",
   "characters of such an expression": "server/features/groups/topic_catalog.ts PATTERN_SIZE_MAX",
-  "characters in the name of a group or member": "server/features/groups/coordinator.ts NAME_CHARS_MAX",
-  "characters of a client's text in a commit": "server/features/groups/offset_commits.ts METADATA_CHARS_MAX",
-  "ways to assign partitions that a member names": "server/features/groups/classic_group.ts PROTOCOLS_MAX",
+  "characters in the name of a group or member":
+    "server/features/groups/coordinator.ts NAME_CHARS_MAX",
+  "characters of a client's text in a commit":
+    "server/features/groups/offset_commits.ts METADATA_CHARS_MAX",
+  "ways to assign partitions that a member names":
+    "server/features/groups/classic_group.ts PROTOCOLS_MAX",
   "length of a request, and so of a message": "server/common/config.ts MAX_FRAME_BYTES_MAX",
-  "logins of a user that wait after wrong passwords":
-    "server/common/login_throttle.ts WAITING_MAX",
+  "logins of a user that wait after wrong passwords": "server/common/login_throttle.ts WAITING_MAX",
   "client connections": "server/protocols/client_listener.ts CLIENT_CONNECTIONS_MAX",
   "connections that must log in": "server/protocols/client_listener.ts UNAUTHENTICATED_MAX",
   "time to log in": "server/protocols/client_listener.ts LOGIN_TIMEOUT_MS",
@@ -152,7 +155,8 @@ const LIMITS: Readonly<Record<string, string | number>> = {
   "deleted queues that stay deleted": "server/metadata/deleted_queues.ts DELETED_QUEUES_MAX",
   "queues, and names with settings": "server/metadata/queues.ts CLUSTER_QUEUES_MAX",
   "jobs of one HTTP request": "server/protocols/http/queues.ts JOBS_MAX",
-  "jobs to retry, dying, or delayed outside lists": "server/features/queues/queue_state.ts WAITING_MAX",
+  "jobs to retry, dying, or delayed outside lists":
+    "server/features/queues/queue_state.ts WAITING_MAX",
   "delayed jobs in lists": "server/features/queues/delay_lists.ts DELAYED_MAX",
   "lists of delayed jobs": "server/features/queues/delay_lists.ts LISTS_MAX",
   "share sessions": "server/protocols/kafka/apis/share_sessions.ts SHARE_SESSIONS_MAX",

@@ -39,10 +39,22 @@ const GRANTS: readonly Grant[] = [
   { place: "world/sha256.ts", may: ["node"], because: "hashes only compute" },
   { place: "server/records/codecs.ts", may: ["node"], because: "zlib only computes" },
   { place: "server/metadata/dead_letter_topics.ts", may: ["node"], because: "hashes only compute" },
-  { place: "server/features/queues/control_headers.ts", may: ["clock"], because: "Temporal only parses" },
+  {
+    place: "server/features/queues/control_headers.ts",
+    may: ["clock"],
+    because: "Temporal only parses",
+  },
   { place: "server/metadata/topic_id.ts", may: ["node"], because: "hashes only compute" },
-  { place: "server/cluster/membership/sealed_secret.ts", may: ["node"], because: "ciphers only compute" },
-  { place: "server/features/queues/dead_letters.ts", may: ["node"], because: "hashes only compute" },
+  {
+    place: "server/cluster/membership/sealed_secret.ts",
+    may: ["node"],
+    because: "ciphers only compute",
+  },
+  {
+    place: "server/features/queues/dead_letters.ts",
+    may: ["node"],
+    because: "hashes only compute",
+  },
   { place: "server/rpc/proof.ts", may: ["node"], because: "HMACs only compute" },
   { place: "server/auth/scram.ts", may: ["node"], because: "hashes and HMACs only compute" },
   {

@@ -29,7 +29,8 @@ export const EXEMPT_LOOPS: Readonly<Record<string, string>> = {
   "server/broker/topic_admin.ts #proposeInShare": CALLER_WAITS,
   "server/broker/topic_imports.ts finish": CALLER_WAITS,
   "server/features/backup/backup.ts withhold": CANNOT_FAIL,
-  "server/features/backup/backup.ts start": "its failure is `walrus_backup_lag_seconds` and `check`",
+  "server/features/backup/backup.ts start":
+    "its failure is `walrus_backup_lag_seconds` and `check`",
   "server/features/backup/guard.ts #lookAfter": "its failure is `walrus_bucket_up` and `check`",
   "server/features/backup/scan_store.ts #read": CALLER_WAITS,
   "server/features/backup/survey.ts #ask": CALLER_WAITS,

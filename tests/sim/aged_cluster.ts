@@ -9,7 +9,11 @@
  */
 
 import { beginWithSnapshot } from "../../raft/mod.ts";
-import { bootstrapCluster, IdentityFile, newIdentity } from "../../server/cluster/membership/identity.ts";
+import {
+  bootstrapCluster,
+  IdentityFile,
+  newIdentity,
+} from "../../server/cluster/membership/identity.ts";
 import { encodeSnapshot } from "../../server/metadata/mod.ts";
 import { crc32cByTables as crc, openLogStore } from "../../storage/mod.ts";
 import { type ObjectStore, silentLogger, sleep } from "../../world/mod.ts";
@@ -27,8 +31,10 @@ const BUCKET_LATENCY_MS = 20;
 
 /** Limits for new files. Each takes its whole size in memory, and a full disk must fill it first. */
 const SMALL_FILES = {
-  ...{ fileBytesMin: 2 * MIB, fileBytesMax: 2 * MIB },
-  ...{ extentBytesMax: MIB, fileSpareBytes: MIB / 2 },
+  fileBytesMin: 2 * MIB,
+  fileBytesMax: 2 * MIB,
+  extentBytesMax: MIB,
+  fileSpareBytes: MIB / 2,
 };
 
 /** The size of an aged cluster. */
@@ -57,7 +63,9 @@ export async function agedCluster(
   { onLine, ...size }: AgedSize & { onLine?: ((line: string) => void) | undefined },
 ): Promise<AgedCluster> {
   const cluster = directedCluster(seed, {
-    ...{ nodes: AGED_NODES.length + 2, diskLatencyMs: { min: 0.1, max: 0.1 }, onLine },
+    nodes: AGED_NODES.length + 2,
+    diskLatencyMs: { min: 0.1, max: 0.1 },
+    onLine,
     objectStore: () => store,
   });
   const { clock, machines, shape } = cluster, random = new SeededRandom(`${seed} aged`);
@@ -72,7 +80,11 @@ export async function agedCluster(
     held: Math.ceil(size.terabytes * 1e12 / (segmentMib * MIB) / partitions),
   };
   const aged = agedMetadata({
-    ...{ clusterId, wallMs: clock.wallMs(), partitions, segmentMib, ...segments },
+    clusterId,
+    wallMs: clock.wallMs(),
+    partitions,
+    segmentMib,
+    ...segments,
     replicasOf: (partition) => AGED_NODES.map((_, at) => AGED_NODES[(partition + at) % 3]!),
   });
   aged.bucket.wallMs = () => clock.wallMs();
@@ -83,12 +95,20 @@ export async function agedCluster(
   for (const { drive, host, location, nodeId: id } of old) {
     const identity = {
       ...newIdentity(id, random),
-      ...{ clusterId, secret: founder.secret!, isBootstrapNode: id === 1 },
+      clusterId,
+      secret: founder.secret!,
+      isBootstrapNode: id === 1,
       peers: addresses.filter((peer) => peer.id !== id),
     };
     aged.state.nodes.set(id, {
-      ...{ id, incarnation: identity.incarnation, nodeEpoch: "", zone: location.zone! },
-      ...{ raftHost: host, raftPort: RAFT_PORT, clientHost: host, clientPort: CLIENT_PORT },
+      id,
+      incarnation: identity.incarnation,
+      nodeEpoch: "",
+      zone: location.zone!,
+      raftHost: host,
+      raftPort: RAFT_PORT,
+      clientHost: host,
+      clientPort: CLIENT_PORT,
     });
     const disk = drive.mount();
     await clock.settle(new IdentityFile(disk, identity).save().then(() => disk.close()));
@@ -101,9 +121,14 @@ export async function agedCluster(
 function configure(machine: Machine): void {
   machine.location = { zone: ZONES[(machine.nodeId - 1) % ZONES.length]! };
   machine.settings = {
-    ...{ replicationFactor: 3, maxSegmentEntries: 2 ** 31, maxSegmentBytes: 1024 * MIB },
-    ...{ monitorCheckMs: 10_000, repairAfterMs: 60_000, memoryBytes: 1024 * MIB },
-    ...{ scrubBytesPerSecond: 0, moveBytesPerSecond: 0 },
+    replicationFactor: 3,
+    maxSegmentEntries: 2 ** 31,
+    maxSegmentBytes: 1024 * MIB,
+    monitorCheckMs: 10_000,
+    repairAfterMs: 60_000,
+    memoryBytes: 1024 * MIB,
+    scrubBytesPerSecond: 0,
+    moveBytesPerSecond: 0,
     bounds: {
       storage: SMALL_FILES,
       reserve: { bytes: 4 * MIB, aheadBytes: { min: 4 * MIB, max: 4 * MIB } },
@@ -120,12 +145,17 @@ async function writeStores(
   const original = new SimDrive(world), disk = original.mount();
   const store = await openLogStore({ ...world, disk, crc }, { limits: SMALL_FILES });
   await beginWithSnapshot(store, {
-    ...{ id: 1, voters: AGED_NODES, snapshot: encodeSnapshot(aged.state) },
-    ...{ clock: world.clock, logger: silentLogger },
+    id: 1,
+    voters: AGED_NODES,
+    snapshot: encodeSnapshot(aged.state),
+    clock: world.clock,
+    logger: silentLogger,
   });
   await store.close();
   await writeSealedLogsTo({
-    ...{ ...world, disk, crc },
+    ...world,
+    disk,
+    crc,
     putFile: (name, { footer, offset }) => {
       for (const { drive } of machines) drive.putInode(name, new SparseInode(offset, footer));
     },
@@ -140,8 +170,15 @@ function withLatency(base: ObjectStore, clock: SimClock): ObjectStore {
     <Args extends unknown[], T>(call: (...args: Args) => Promise<T>) => (...args: Args) =>
       sleep(clock, BUCKET_LATENCY_MS).then(() => call.apply(base, args));
   return {
-    ...{ url: base.url, put: late(base.put), get: late(base.get), head: late(base.head) },
-    ...{ list: late(base.list), folders: late(base.folders), delete: late(base.delete) },
-    ...{ copy: late(base.copy), nowMs: late(base.nowMs), deleteMany: late(base.deleteMany) },
+    url: base.url,
+    put: late(base.put),
+    get: late(base.get),
+    head: late(base.head),
+    list: late(base.list),
+    folders: late(base.folders),
+    delete: late(base.delete),
+    copy: late(base.copy),
+    nowMs: late(base.nowMs),
+    deleteMany: late(base.deleteMany),
   };
 }

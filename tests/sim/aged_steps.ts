@@ -10,7 +10,12 @@ import type { Broker } from "../../server/broker/mod.ts";
 import { messagesOf } from "../../server/records/mod.ts";
 import { totalSegmentsOf } from "../../server/metadata/mod.ts";
 import { problemLine, problemsOf } from "../../server/reports/mod.ts";
-import { Backup, leavingInBucket, planRestore, restore } from "../../server/features/backup/restore/mod.ts";
+import {
+  Backup,
+  leavingInBucket,
+  planRestore,
+  restore,
+} from "../../server/features/backup/restore/mod.ts";
 import { crc32cByTables as crc32c } from "../../storage/mod.ts";
 import { sleep } from "../../world/mod.ts";
 import { AGED_FIRST_OFFSET, AGED_TOPIC } from "../helpers/aged/mod.ts";

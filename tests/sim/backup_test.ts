@@ -34,7 +34,9 @@ const SWEEPS = { cycleMsMax: 10_000, sweepEveryMs: 5000 };
 async function setUp(seed: string, settings = "", bounds: Partial<BucketBounds> = {}) {
   const cluster = await startedCluster(seed, {
     shape: {
-      ...{ bucket: { everyMs: EVERY_MS, keepMs: KEEP_MS }, monitorCheckMs: 300, keyBytes: 1e6 },
+      bucket: { everyMs: EVERY_MS, keepMs: KEEP_MS },
+      monitorCheckMs: 300,
+      keyBytes: 1e6,
       bucketBounds: { silentMs: 8000, blockBytes: 200, ...bounds },
     },
   });
@@ -45,7 +47,9 @@ async function setUp(seed: string, settings = "", bounds: Partial<BucketBounds> 
   const until = (isDone: () => boolean) => clock.runUntil(isDone, { maxMs: STEP_MS_MAX });
   let written = 0;
   return {
-    ...{ ...cluster, inspect, until },
+    ...cluster,
+    inspect,
+    until,
     raftLeader: () => running().find(({ node }) => node!.inspect().raft.role === "leader")!,
     open: (name = "t") => openSegmentOf(inspect().metadata.partitions.get(name)!),
     names: (part: string) => bucket.names().filter((name) => name.includes(`/${part}`)),

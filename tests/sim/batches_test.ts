@@ -20,7 +20,8 @@ async function produce(
 ): Promise<number> {
   const records = producedBatch({ values, timestampMs });
   const { responses } = await client.ask("Produce", 9, {
-    ...{ acks: -1, timeoutMs: 10_000 },
+    acks: -1,
+    timeoutMs: 10_000,
     topicData: [{ name: "t", partitionData: [{ index: 0, records }] }],
   });
   const { baseOffset, errorCode } = responses[0]!.partitionResponses[0]!;
@@ -117,7 +118,9 @@ async function consume(client: SimKafkaClient, from: number, end: number): Promi
   const found: Message[] = [];
   for (let offset = from; offset < end; offset = found.at(-1)!.offset + 1) {
     const { responses } = await client.ask("Fetch", 11, {
-      ...{ minBytes: 1, maxWaitMs: 100, maxBytes: 1e6 },
+      minBytes: 1,
+      maxWaitMs: 100,
+      maxBytes: 1e6,
       topics: [{
         topic: "t",
         partitions: [{ partition: 0, fetchOffset: offset, partitionMaxBytes: 1e6 }],

@@ -11,9 +11,9 @@ import { CLIENTS_MOVE_MS } from "../../server/common/mod.ts";
 import { INTERNAL_OFFSETS_TOPIC } from "../../server/features/groups/offsets/mod.ts";
 import { openSegmentOf } from "../../server/metadata/mod.ts";
 import {
+  LISTED_MS,
   POST_FAILOVER_PERIOD_MS,
   POST_FAILOVER_WAIT_MS,
-  LISTED_MS,
   SUCCESSOR_MS_MAX,
 } from "../../server/partitions/mod.ts";
 import { ERROR_CODES } from "../../server/protocols/kafka/codec/mod.ts";

@@ -3,9 +3,9 @@ import type { Broker, ClusterBroker } from "../../server/broker/mod.ts";
 import {
   batchesIn,
   decodeBatchHeader,
+  DecompressionBudget,
   kafkaRecordsOf,
   messagesOf,
-  DecompressionBudget,
 } from "../../server/records/mod.ts";
 import { compactionProblems } from "../../server/reports/mod.ts";
 import { MergedReader } from "../../server/protocols/http/merged_reader.ts";
@@ -274,7 +274,9 @@ Deno.test("A table has the newest value of a key in all partitions, and waits fo
   const keys = async (search: string, after: string | null) => {
     const { next, rows } = await administer((broker) =>
       broker.tables.page("t", {
-        ...{ search: ENCODER.encode(search), count: 3, bytesMax: 1e6 },
+        search: ENCODER.encode(search),
+        count: 3,
+        bytesMax: 1e6,
         after: after === null ? null : ENCODER.encode(after),
       }), "n2");
     return [

@@ -77,7 +77,9 @@ Deno.test("A shared dead-letter topic that is backed up gets no copy of a messag
   assert.equal(cluster.isInBucket(SECRET), false);
   assert.deepEqual(await cluster.letter("dlq.all", 0), { value: null, isOmitted: true });
   assert.equal((await cluster.settingsOf("dlq.all"))["remote.storage.enable"], undefined);
-  const { sent } = await cluster.call(({ queues }) => queues.redriveMessages({ queue: "q", topic: "t" }));
+  const { sent } = await cluster.call(({ queues }) =>
+    queues.redriveMessages({ queue: "q", topic: "t" })
+  );
   assert.deepEqual([sent, await cluster.take("b")], [1, [0]]);
   cluster.finish();
 });

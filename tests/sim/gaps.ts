@@ -118,7 +118,10 @@ class GapRun {
       const client = await clock.settle(SimKafkaClient.connect({ clock, network }, "kafka", host));
       const partition = { partition: 0, fetchOffset: offset, partitionMaxBytes: 500 };
       const { responses } = await clock.settle(client.ask("Fetch", 12, {
-        ...{ replicaId: -1, maxWaitMs: 0, minBytes: 1, maxBytes: 100_000 },
+        replicaId: -1,
+        maxWaitMs: 0,
+        minBytes: 1,
+        maxBytes: 100_000,
         topics: [{ topic: "t", partitions: [partition] }],
       }));
       client.close();

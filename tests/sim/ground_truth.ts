@@ -12,8 +12,8 @@
 import {
   type Change,
   type Command,
-  logStartOffsetOf,
   isFolded,
+  logStartOffsetOf,
   MetadataState,
   type PartitionInfo,
   type SegmentInfo,

@@ -6,8 +6,27 @@ import { SimKafkaClient } from "./kafka_client.ts";
 
 /** How consumers write an assignment: the partition 1 of `t`. */
 const ASSIGNMENT = Uint8Array.of(
-  ...[0, 0, 0, 0, 0, 1, 0, 1, 0x74],
-  ...[0, 0, 0, 1, 0, 0, 0, 1, 0, 0, 0, 0],
+  0,
+  0,
+  0,
+  0,
+  0,
+  1,
+  0,
+  1,
+  0x74,
+  0,
+  0,
+  0,
+  1,
+  0,
+  0,
+  0,
+  1,
+  0,
+  0,
+  0,
+  0,
 );
 
 Deno.test("Any node reports groups, and moves and deletes those without members", async () => {
@@ -23,7 +42,8 @@ Deno.test("Any node reports groups, and moves and deletes those without members"
   assert.equal(await kafka.commit("old.cursor", { partition: "t", offset: 0 }), "NONE");
 
   const coordinator = machines.find(({ nodeId }) =>
-    machines[0]!.node!.inspect().metadata.partitions.get(INTERNAL_OFFSETS_TOPIC)!.segments.at(-1)!.leader ===
+    machines[0]!.node!.inspect().metadata.partitions.get(INTERNAL_OFFSETS_TOPIC)!.segments.at(-1)!
+      .leader ===
       nodeId
   )!;
   const consumer = await clock.settle(
@@ -32,8 +52,11 @@ Deno.test("Any node reports groups, and moves and deletes those without members"
   const groupId = "billing of Ünal";
   const { memberId, generationId } = await clock.settle(
     consumer.ask("JoinGroup", 3, {
-      ...{ groupId, memberId: "", protocolType: "consumer" },
-      ...{ sessionTimeoutMs: 10_000, rebalanceTimeoutMs: 10_000 },
+      groupId,
+      memberId: "",
+      protocolType: "consumer",
+      sessionTimeoutMs: 10_000,
+      rebalanceTimeoutMs: 10_000,
       protocols: [{ name: "range", metadata: new Uint8Array(0) }],
     }),
   );
@@ -48,7 +71,10 @@ Deno.test("Any node reports groups, and moves and deletes those without members"
   for (const host of ["n1", "n2", "n3"]) {
     const [billing, cursor] = await groupsOf(undefined, host);
     assert.partialDeepStrictEqual(billing, {
-      ...{ group: groupId, kind: "classic", state: "stable", lag: 6 },
+      group: groupId,
+      kind: "classic",
+      state: "stable",
+      lag: 6,
       members: [{ id: memberId }],
       positions: [{ topic: "t", partition: 1, committed: 4, end: 10, lag: 6, member: memberId }],
     });

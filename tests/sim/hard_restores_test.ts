@@ -62,7 +62,11 @@ async function backedUp(seed: string, settings = "", nodes = 1, more: Partial<Sh
     return first.state === "up";
   };
   return {
-    ...{ ...cluster, first, plan, start, write },
+    ...cluster,
+    first,
+    plan,
+    start,
+    write,
     nextRestorePoint: () => wait(3 * EVERY_MS),
     loseAll: () => machines.forEach((machine) => machine.wipe(machine === first ? null : "n1")),
     /** Returns the holes. */
@@ -314,7 +318,9 @@ Deno.test("A restore takes no forged segment, by download or by copy", async () 
 });
 
 Deno.test("A backup that lacks only the beginning of a partition raises the alert, too", async () => {
-  const { bringBack, bucket, finish, hasLoss, loseAll, nextRestorePoint, put } = await backedUp("first");
+  const { bringBack, bucket, finish, hasLoss, loseAll, nextRestorePoint, put } = await backedUp(
+    "first",
+  );
   await put(12);
   await nextRestorePoint();
   loseAll();
@@ -325,7 +331,9 @@ Deno.test("A backup that lacks only the beginning of a partition raises the aler
 });
 
 Deno.test("A lost tail object costs only its own messages", async () => {
-  const { bringBack, bucket, finish, keysFrom, loseAll, nextRestorePoint, put } = await backedUp("tail");
+  const { bringBack, bucket, finish, keysFrom, loseAll, nextRestorePoint, put } = await backedUp(
+    "tail",
+  );
   const tails = () => bucket.names().filter((name) => name.includes("/tail/"));
   const added: string[][] = [];
   for (const _ of upTo(3)) {
@@ -387,7 +395,8 @@ Deno.test("After a restore, taken jobs are free, and delayed ones keep their tim
 
 Deno.test("A restore has a queue's changes, and its lists after old records were removed", async () => {
   const cluster = await backedUp("queue changes", "", 1, { maxSegmentBytes: 1e6 });
-  const { bringBack, clock, delay, finish, keysFrom, loseAll, nextRestorePoint, partition } = cluster;
+  const { bringBack, clock, delay, finish, keysFrom, loseAll, nextRestorePoint, partition } =
+    cluster;
   const { put, report, say, take, wait } = cluster;
   await delay(30_000, 30_001, 30_002);
   await put(1);
@@ -408,10 +417,11 @@ Deno.test("A restore has a queue's changes, and its lists after old records were
 });
 
 Deno.test("What comes back after a week is as old as it was", async () => {
-  const { bringBack, clock, finish, keysFrom, loseAll, nextRestorePoint, put, wait } = await backedUp(
-    "ages",
-    "retention_ms=10000",
-  );
+  const { bringBack, clock, finish, keysFrom, loseAll, nextRestorePoint, put, wait } =
+    await backedUp(
+      "ages",
+      "retention_ms=10000",
+    );
   await put(9);
   await nextRestorePoint();
   loseAll();
@@ -460,7 +470,9 @@ Deno.test("An imported topic has the settings of its original, and none of the c
 });
 
 Deno.test("A restore fences transactional producers, also those that began after the restore point", async () => {
-  const { bringBack, bucket, call, finish, loseAll, nextRestorePoint, put } = await backedUp("fenced");
+  const { bringBack, bucket, call, finish, loseAll, nextRestorePoint, put } = await backedUp(
+    "fenced",
+  );
   const init = (name: string, known: ProducerEpoch | null = null) =>
     call((broker) =>
       (broker as ClusterBroker).transactionCalls.init(name, {
@@ -486,7 +498,8 @@ Deno.test("A restore fences transactional producers, also those that began after
 
 Deno.test("An imported topic appears whole, gets its replicas, and a failed import leaves nothing", async () => {
   const cluster = await backedUp("import", "", 3);
-  const { call, clock, delay, finish, first, keysFrom, nextRestorePoint, plan, put, start } = cluster;
+  const { call, clock, delay, finish, first, keysFrom, nextRestorePoint, plan, put, start } =
+    cluster;
   await delay(0, 0, 0);
   await put(8);
   await call((broker) => broker.deleteRecords("t", 1));
@@ -528,8 +541,19 @@ Deno.test("An imported topic appears whole, gets its replicas, and a failed impo
 
 Deno.test("A moment that lacks a partition is restored only on request, and no cursor is behind its end", async () => {
   const cluster = await backedUp("silent", "", 3, { bucketBounds: { silentMs: 2000 } });
-  const { ask, call, clock, finish, first, loseAll, machines, nextRestorePoint, plan, start, wait } =
-    cluster;
+  const {
+    ask,
+    call,
+    clock,
+    finish,
+    first,
+    loseAll,
+    machines,
+    nextRestorePoint,
+    plan,
+    start,
+    wait,
+  } = cluster;
   const holderOf = (name: string) =>
     first.node!.inspect().metadata.partitions.get(name)!.segments.at(-1)!.leader;
   assert.equal(await ask("REGISTER lone partitions=3 rf=1"), "OK");

@@ -7,7 +7,12 @@
 
 import assert from "node:assert/strict";
 import type { ClusterBroker } from "../../server/broker/mod.ts";
-import { encodeRestorePoint, type RestorePoint, readRestorePoint, readStateBefore } from "../../server/features/backup/mod.ts";
+import {
+  encodeRestorePoint,
+  readRestorePoint,
+  readStateBefore,
+  type RestorePoint,
+} from "../../server/features/backup/mod.ts";
 import { decodeSnapshot, encodeSnapshot } from "../../server/metadata/mod.ts";
 import {
   Backup,
@@ -66,7 +71,8 @@ Deno.test("A restore refuses a restore point with impossible names or numbers, a
   await put(6);
   await nextRestorePoint();
   stop();
-  const name = named("/moments/").at(-1)!, genuine = await clock.settle(readRestorePoint(source, name));
+  const name = named("/moments/").at(-1)!,
+    genuine = await clock.settle(readRestorePoint(source, name));
   const ending = (change: object) => ({
     partitions: genuine.partitions.map((each) =>
       each.name === "t" ? { ...each, second: { ...each.second, ...change } } : each
@@ -157,9 +163,10 @@ Deno.test("Random changes with valid checksums end a restore with a clear error,
 });
 
 Deno.test("The newest complete restore point is offered for one that lacks an object", async () => {
-  const { bucket, clock, finish, named, nextRestorePoint, open, put, restoreAt, stop } = await backedUp(
-    "offer",
-  );
+  const { bucket, clock, finish, named, nextRestorePoint, open, put, restoreAt, stop } =
+    await backedUp(
+      "offer",
+    );
   /** For each message, the objects that it has added, and the last restore point before it. */
   const steps: { added: string[]; beforeMs: number }[] = [];
   await nextRestorePoint();

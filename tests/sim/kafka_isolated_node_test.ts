@@ -90,7 +90,10 @@ Deno.test("Kafka clients can read what the last node has", async () => {
   const { errorCode, offset } = (await clock.settle(list)).topics[0]!.partitions[0]!;
   assert.deepEqual({ errorCode, offset }, { errorCode: ERROR_CODES.NONE, offset: 0 });
   const fetch = client.ask("Fetch", 12, {
-    ...{ replicaId: -1, maxWaitMs: 0, minBytes: 1, maxBytes: 100_000 },
+    replicaId: -1,
+    maxWaitMs: 0,
+    minBytes: 1,
+    maxBytes: 100_000,
     topics: [{
       topic: "t",
       partitions: [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 100_000 }],

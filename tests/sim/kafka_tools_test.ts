@@ -75,7 +75,9 @@ Deno.test("With LogAppendTime a batch has its leader's time: stored, repeated, s
   // Without the setting, this time would be refused.
   const batchOf = (i: number) =>
     keyedBatch([`k${i}`, "same"].map((key) => ({ key, value: "v", timestampMs: 2 ** 50 })), {
-      ...{ codec: "lz4", producerId: 7n, sequence: 2 * i },
+      codec: "lz4",
+      producerId: 7n,
+      sequence: 2 * i,
     });
   const answers = [];
   for (let i = 0; i < 5; i++) {
@@ -219,8 +221,11 @@ Deno.test("Settings of nodes take effect while they run: a node's own, then thos
   assert.equal(errorCode, ERROR_CODES.INVALID_TRANSACTION_TIMEOUT);
   const startMs = clock.nowMs();
   await ask("JoinGroup", 3, {
-    ...{ groupId: "g", sessionTimeoutMs: 30_000, rebalanceTimeoutMs: 30_000 },
-    ...{ protocolType: "consumer", protocols: [{ name: "range", metadata: Uint8Array.of() }] },
+    groupId: "g",
+    sessionTimeoutMs: 30_000,
+    rebalanceTimeoutMs: 30_000,
+    protocolType: "consumer",
+    protocols: [{ name: "range", metadata: Uint8Array.of() }],
   }, host);
   assert.equal(Math.round((clock.nowMs() - startMs) / 1000), 8);
   assert.deepEqual(decodeSnapshot(encodeSnapshot(state())).nodeSettings, state().nodeSettings);
@@ -259,8 +264,12 @@ Deno.test("A consumer group has the heartbeats and the session that its settings
   const intervals = [];
   for (const groupId of ["g", "other"]) {
     const { heartbeatIntervalMs } = await ask("ConsumerGroupHeartbeat", 1, {
-      ...{ groupId, memberId: "m", memberEpoch: 0, rebalanceTimeoutMs: 1000 },
-      ...{ subscribedTopicNames: ["t"], topicPartitions: [] },
+      groupId,
+      memberId: "m",
+      memberEpoch: 0,
+      rebalanceTimeoutMs: 1000,
+      subscribedTopicNames: ["t"],
+      topicPartitions: [],
     }, host);
     intervals.push(heartbeatIntervalMs);
   }

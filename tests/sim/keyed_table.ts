@@ -145,7 +145,9 @@ export class KeyedTable {
     this.#index = index;
     if (!isDone || !("partition" in command) || command.partition !== TABLE_TOPIC) return;
     if (logStartOffsetOf(this.#partition) > this.#trimmedBefore) {
-      onFailure(`${TABLE_TOPIC} begins at ${logStartOffsetOf(this.#partition)}: nobody wanted that`);
+      onFailure(
+        `${TABLE_TOPIC} begins at ${logStartOffsetOf(this.#partition)}: nobody wanted that`,
+      );
     }
     if (command.kind !== "replaceSegments" && command.kind !== "addReplica") return;
     const isSwap = command.kind === "replaceSegments";
@@ -374,7 +376,11 @@ export class KeyedTable {
       const partition = { partition: 0, fetchOffset: offset, partitionMaxBytes: 700 };
       const answer = await this.#ask(random, (client) =>
         client.ask("Fetch", 12, {
-          ...{ replicaId: -1, maxWaitMs: 0, minBytes: 1, maxBytes: 100_000, isolationLevel: 1 },
+          replicaId: -1,
+          maxWaitMs: 0,
+          minBytes: 1,
+          maxBytes: 100_000,
+          isolationLevel: 1,
           topics: [{ topic: TABLE_TOPIC, partitions: [partition] }],
         }));
       const result = answer?.responses[0]?.partitions[0];

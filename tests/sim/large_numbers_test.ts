@@ -88,7 +88,10 @@ Deno.test("A Kafka consumer with a small fetch limit and GET pass a gap of many 
   for (let offset = 0; offset <= last;) {
     const partitions = [{ partition: 0, fetchOffset: offset, partitionMaxBytes: 500 }];
     const { responses } = await clock.settle(client.ask("Fetch", 12, {
-      ...{ replicaId: -1, maxWaitMs: 0, minBytes: 1, maxBytes: 2 ** 20 },
+      replicaId: -1,
+      maxWaitMs: 0,
+      minBytes: 1,
+      maxBytes: 2 ** 20,
       topics: [{ topic: "t", partitions }],
     }));
     const batch = [...batchesIn(responses[0]!.partitions[0]!.records!)].at(-1);

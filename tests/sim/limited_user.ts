@@ -7,7 +7,7 @@
 import assert from "node:assert/strict";
 import { pbkdf2Sync } from "node:crypto";
 import type { Broker } from "../../server/broker/mod.ts";
-import { NO_QUOTA, type Quota, type AclBinding } from "../../server/common/mod.ts";
+import { type AclBinding, NO_QUOTA, type Quota } from "../../server/common/mod.ts";
 import { credentialOfSalted, isPasswordOf } from "../../server/auth/scram.ts";
 import { sleep } from "../../world/mod.ts";
 import { producedBatch } from "../helpers/records/mod.ts";

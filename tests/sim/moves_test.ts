@@ -23,8 +23,13 @@ const VALUE = new Uint8Array(1000).fill(120);
 function clusterOf(nodes: number, shape: Partial<Shape> = {}): DirectedCluster {
   const cluster = directedCluster("moves", { nodes, diskLatencyMs: { min: 1, max: 1 } });
   Object.assign(cluster.shape, {
-    ...{ storage: LIGHT_STORAGE, messageBytes: VALUE.length, raftSnapshotEntries: 10_000 },
-    ...{ replicationFactor: 3, maxSegmentBytes: 1e6, monitorCheckMs: 300, ...shape },
+    storage: LIGHT_STORAGE,
+    messageBytes: VALUE.length,
+    raftSnapshotEntries: 10_000,
+    replicationFactor: 3,
+    maxSegmentBytes: 1e6,
+    monitorCheckMs: 300,
+    ...shape,
   });
   return cluster;
 }

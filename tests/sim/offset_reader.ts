@@ -151,10 +151,10 @@ export class OffsetReader {
     if (nextOffset > highWatermark) {
       onFailure(`${what} returned entries beyond its high watermark ${highWatermark}`);
     }
-    const highWatermark = knownHighWatermarks.highWatermarkOf(topic);
-    if (!knownHighWatermarks.isUnclear(topic) && nextOffset > highWatermark) {
+    const committed = knownHighWatermarks.highWatermarkOf(topic);
+    if (!knownHighWatermarks.isUnclear(topic) && nextOffset > committed) {
       onFailure(
-        `${what} returned entries that are not committed: only those before ${highWatermark} are`,
+        `${what} returned entries that are not committed: only those before ${committed} are`,
       );
     }
   }

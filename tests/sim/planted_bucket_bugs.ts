@@ -320,11 +320,15 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "of [...table?.openTransactions() ?? []]) {",
     to: "of []) {",
   }),
-  restorePointBeforeUploads: bug("M4: all that a moment names is in the bucket", "that is refused", {
-    file: PLANNER,
-    from: "failed ??= upload;",
-    to: "failed = undefined;",
-  }),
+  restorePointBeforeUploads: bug(
+    "M4: all that a moment names is in the bucket",
+    "that is refused",
+    {
+      file: PLANNER,
+      from: "failed ??= upload;",
+      to: "failed = undefined;",
+    },
+  ),
   roundWithoutEnd: bug("M5: a round ends within an hour", "M5:", {
     file: PLANNER,
     from: "- startMs > this.#context.cycleMsMax;",

@@ -645,7 +645,10 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     }],
     // A member must commit late, after its partition has a new owner: few seeds of `consumerGroups` have that.
     scenario: null,
-    test: { file: "server/features/groups/consumer_group_test.ts", filter: "before the old one lets go" },
+    test: {
+      file: "server/features/groups/consumer_group_test.ts",
+      filter: "before the old one lets go",
+    },
   },
   ...PLANTED_RAFT_BUGS,
   gapTakesNoOffsets: {

@@ -177,7 +177,11 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
   lastStableRecordCleaned: rare(
     "C8: the segment that ends before an open transaction isn't compacted",
     { file: "server/features/compaction/plan_test.ts", filter: "ends before what is undecided" },
-    { file: PLAN, from: "lastStableOffset < highWatermark ? lastOffset : lastStableOffset", to: "highWatermark" },
+    {
+      file: PLAN,
+      from: "lastStableOffset < highWatermark ? lastOffset : lastStableOffset",
+      to: "highWatermark",
+    },
   ),
   highestNumberKept: bug("joined segments keep the lowest number as their leader epoch", {
     file: "server/partitions/read/leader_epoch.ts",

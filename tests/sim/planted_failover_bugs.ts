@@ -54,7 +54,11 @@ export const PLANTED_FAILOVER_BUGS: Readonly<Record<string, PlantedBug>> = {
     file: CURSOR,
     from: "return void this.#respondEmpty(consumers);",
     to: "return await this.#respondEmpty(consumers);",
-  }, { file: CURSOR, from: "confirmHighWatermark(isEmpty)", to: "confirmHighWatermark(() => true)" }),
+  }, {
+    file: CURSOR,
+    from: "confirmHighWatermark(isEmpty)",
+    to: "confirmHighWatermark(() => true)",
+  }),
   callerIgnored: foundIn("notReady", "a refusal is no sign while the node's connection is open", {
     file: PEERS,
     from: " || this.#callers.has(nodeId)) return null;",

@@ -274,9 +274,16 @@ export function processStore(base: ObjectStore, gate: Gate): ObjectStore {
     <Args extends unknown[], T>(call: (...args: Args) => Promise<T>) =>
     (...args: Args): Promise<T> => gate.isDead ? new Promise(() => {}) : gate.answer(call(...args));
   return {
-    ...{ url: base.url, put: gated(base.put), get: gated(base.get), head: gated(base.head) },
-    ...{ list: gated(base.list), folders: gated(base.folders), delete: gated(base.delete) },
-    ...{ copy: gated(base.copy), nowMs: gated(base.nowMs), deleteMany: gated(base.deleteMany) },
+    url: base.url,
+    put: gated(base.put),
+    get: gated(base.get),
+    head: gated(base.head),
+    list: gated(base.list),
+    folders: gated(base.folders),
+    delete: gated(base.delete),
+    copy: gated(base.copy),
+    nowMs: gated(base.nowMs),
+    deleteMany: gated(base.deleteMany),
   };
 }
 

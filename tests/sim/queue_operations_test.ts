@@ -25,7 +25,8 @@ async function setUp(...args: Parameters<typeof setUpQueues>) {
     send,
     letters: async (from = 0): Promise<DeadLetterPage> =>
       (await send("GET", `/dead-letters?from=${from}`)).json,
-    redriveMessages: (deadLetterOffset: number) => send("POST", `/dead-letters/${deadLetterOffset}/redrive`),
+    redriveMessages: (deadLetterOffset: number) =>
+      send("POST", `/dead-letters/${deadLetterOffset}/redrive`),
     /** The first jobs of the topic become dead letters. */
     kill: async (count: number) => {
       await put(count);
@@ -119,7 +120,9 @@ Deno.test("A purge and a seek keep the jobs whose dead letters aren't written ye
 });
 
 Deno.test("One dead letter is redriven once, also after a failover and by a later redrive", async () => {
-  const { failOver, finish, kill, letters, report, say, send, redriveMessages, take } = await setUp("one");
+  const { failOver, finish, kill, letters, report, say, send, redriveMessages, take } = await setUp(
+    "one",
+  );
   await kill(3);
   const { letters: [, { time: _, ...second } = { time: null }], next, topic } = await letters();
   assert.deepEqual([topic, next], ["dlq.t.q", null]);
@@ -141,11 +144,17 @@ Deno.test("One dead letter is redriven once, also after a failover and by a late
 
 Deno.test("Redriving letters one by one keeps a bounded state, and ends with none", async () => {
   const count = REDRIVEN_MAX + 2, shape = { nodes: 1, maxSegmentEntries: 1000 };
-  const { finish, kill, letters, report, redriveMessages, take } = await setUp("bounded", "", shape);
+  const { finish, kill, letters, report, redriveMessages, take } = await setUp(
+    "bounded",
+    "",
+    shape,
+  );
   await kill(count);
   const page = await letters();
   assert.equal((await letters(page.next!)).letters[0]!.deadLetterOffset, page.letters.length);
-  for (const offset of upTo(count - 1, 1)) assert.equal((await redriveMessages(offset)).status, 204);
+  for (const offset of upTo(count - 1, 1)) {
+    assert.equal((await redriveMessages(offset)).status, 204);
+  }
   assert.match((await redriveMessages(count - 1)).json.detail, /before the older letter 0/);
   for (const offset of [0, count - 1]) assert.equal((await redriveMessages(offset)).status, 204);
   assert.equal((await report()).deadLetters, 0);

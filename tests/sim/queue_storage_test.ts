@@ -163,7 +163,9 @@ for (const settings of ["", "retention_bytes=1000000", "cleanup_policy=compact"]
       assert.deepEqual(await take("b"), range(first + 4, first));
       assert.ok(await say("b", "accept", first, first + 4));
     }
-    await clock.runUntil(() => storedBytesOf(cluster) < STATE_BYTES_RETAINED, { maxMs: STEP_MS_MAX });
+    await clock.runUntil(() => storedBytesOf(cluster) < STATE_BYTES_RETAINED, {
+      maxMs: STEP_MS_MAX,
+    });
     assert.deepEqual(await readAll(cluster), range(16));
     if (settings === "") assert.ok(partition().segments.length < 5, "short segments are joined");
     leader().kill();
@@ -270,7 +272,10 @@ Deno.test("A user's unfinished jobs take only its share of the node's memory, an
   const counts: number[] = [];
   for (let index = 0; index < 12; index++) counts.push(await takeAs("eve", `eve${index}`));
   const bytesMax = shareBytes("queues", 256 * MIB);
-  assert.ok(counts.reduce((sum, count) => sum + count) * PENDING_MESSAGE_BYTES < bytesMax, `${counts}`);
+  assert.ok(
+    counts.reduce((sum, count) => sum + count) * PENDING_MESSAGE_BYTES < bytesMax,
+    `${counts}`,
+  );
   assert.deepEqual([counts[0], counts.at(-1), await takeAs("bob", "bob")], [2000, 1, 2000]);
   // At the bound a queue works on one job after the other, and a delayed one doesn't stop it.
   assert.equal(await takeAs("eve", "q"), 1);

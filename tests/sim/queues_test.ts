@@ -211,7 +211,10 @@ Deno.test("Dead letters behind an open transaction are sent back after it", asyn
   const redriveMessages = () => call(({ queues }) => queues.redriveMessages(QUEUE));
   assert.deepEqual(await redriveMessages(), { sent: 0, deleted: 0, left: 2 });
   await call((broker) => transactions(broker).end(producer, { isCommit: false, isAwaited: true }));
-  assert.deepEqual([await redriveMessages(), await take("b")], [{ sent: 2, deleted: 0, left: 0 }, [0, 1]]);
+  assert.deepEqual([await redriveMessages(), await take("b")], [{ sent: 2, deleted: 0, left: 0 }, [
+    0,
+    1,
+  ]]);
   finish();
 });
 
@@ -299,7 +302,11 @@ Deno.test("A member's session that ends releases only what came through it", asy
     await put(1);
     const kafka = await clock.settle(SimKafkaClient.connect(cluster, `to-${host}`, host));
     await clock.settle(kafka.ask("ShareFetch", 2, {
-      ...{ groupId: "q", memberId: "m", shareSessionEpoch: 0, maxRecords: 10, maxWaitMs: 10 },
+      groupId: "q",
+      memberId: "m",
+      shareSessionEpoch: 0,
+      maxRecords: 10,
+      maxWaitMs: 10,
       topics: [{ topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches: [] }] }],
     }));
     clients.push(kafka);
@@ -316,7 +323,11 @@ Deno.test("An operator sees the first jobs, releases them, and puts them aside",
   assert.deepEqual(await take("Ada", 2), [0, 1]);
   const jobs = await call(({ queues }) => queues.unfinished(QUEUE, null));
   assert.deepEqual(jobs.map(({ preview, state, worker }) => `${preview} ${worker ?? state}`), [
-    ...["0 Ada", "1 Ada", "2 delayed", "3 waiting", "4 waiting"],
+    "0 Ada",
+    "1 Ada",
+    "2 delayed",
+    "3 waiting",
+    "4 waiting",
   ]);
   const decide = (offset: number, action: "release" | "reject") =>
     call(({ queues }) => queues.decide({ ...QUEUE, partition: 0 }, offset, action));
@@ -375,7 +386,11 @@ Deno.test("A share group's member and other workers share a queue, and a closed 
   const kafka = await clock.settle(SimKafkaClient.connect(cluster, "member", "n2"));
   const fetch = (shareSessionEpoch: number, acknowledgementBatches: object[] = []) =>
     clock.settle(kafka.ask("ShareFetch", 2, {
-      ...{ groupId: "q", memberId: "m", shareSessionEpoch, maxRecords: 10, maxWaitMs: 10 },
+      groupId: "q",
+      memberId: "m",
+      shareSessionEpoch,
+      maxRecords: 10,
+      maxWaitMs: 10,
       topics: [{ topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches }] }],
     }));
   const answerOf = async (...request: Parameters<typeof fetch>) =>
@@ -407,7 +422,9 @@ const valueAt = (offset: number) => `${offset}`.padEnd(1000, "-");
 /** A thousand jobs of a kilobyte, in batches of 20. */
 async function withLongJobs(seed: string) {
   const cluster = await setUp(seed, "", {
-    ...{ nodes: 1, maxSegmentEntries: 10_000, maxSegmentBytes: 16 * MIB },
+    nodes: 1,
+    maxSegmentEntries: 10_000,
+    maxSegmentBytes: 16 * MIB,
     storage: { extentBytesMin: 2 * MIB, fileBytesMin: 16 * MIB, zeroAheadBytes: 0 },
   });
   await cluster.configure("share.release.backoff.mode", "off");
@@ -425,9 +442,17 @@ Deno.test("Memory that is lent to a worker is its own until it gives it back, an
   const borrow = async (queue: string) => {
     const taken = await call(({ queues }) =>
       queues.take({
-        ...{ queue, topics: [{ topic: "t", partitions: null }], holder: "a", worker: "a" },
-        ...{ count: 110, bytesMax: () => 1_000_000, leaseMs: null, isPortable: true },
-        ...{ waitMs: 0, signals: [], onBorrowed: (release) => releases.push(release) },
+        queue,
+        topics: [{ topic: "t", partitions: null }],
+        holder: "a",
+        worker: "a",
+        count: 110,
+        bytesMax: () => 1_000_000,
+        leaseMs: null,
+        isPortable: true,
+        waitMs: 0,
+        signals: [],
+        onBorrowed: (release) => releases.push(release),
       })
     );
     return taken.find(({ lent }) => lent)?.lent;
@@ -461,7 +486,11 @@ Deno.test("Members get each batch once and in order, also when one of them relea
     let acknowledgementBatches: object[] = [];
     for (let shareSessionEpoch = 0;; shareSessionEpoch++) {
       const { responses } = await kafka.ask("ShareFetch", 2, {
-        ...{ groupId: "q", memberId, shareSessionEpoch, maxRecords: 150, maxWaitMs: 10 },
+        groupId: "q",
+        memberId,
+        shareSessionEpoch,
+        maxRecords: 150,
+        maxWaitMs: 10,
         topics: [{ topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches }] }],
       });
       const { acquiredRecords = [], records } = responses[0]?.partitions[0] ?? {};

@@ -110,7 +110,8 @@ Deno.test("A reassignment moves single partitions, and refuses what it can't do"
     const resources = ([[TOPIC, "t", "replicas"], [NODE, "1", "rate"]] as const).map((
       [resourceType, resourceName, end],
     ) => ({
-      ...{ resourceType, resourceName },
+      resourceType,
+      resourceName,
       configs: [{ name: `leader.replication.throttled.${end}`, configOperation, value: "1" }],
     }));
     const { responses } = await kafka("IncrementalAlterConfigs", 1, { resources });

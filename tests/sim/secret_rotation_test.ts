@@ -5,7 +5,11 @@
  */
 
 import assert from "node:assert/strict";
-import { ClusterKeys, CONFIRM_TIMEOUT_MS, makeJoinToken } from "../../server/cluster/membership/mod.ts";
+import {
+  ClusterKeys,
+  CONFIRM_TIMEOUT_MS,
+  makeJoinToken,
+} from "../../server/cluster/membership/mod.ts";
 import { type Identity, readIdentity } from "../../server/cluster/membership/identity.ts";
 import { openRotation } from "../../server/cluster/membership/sealed_secret.ts";
 import { Passwords } from "../../server/common/mod.ts";

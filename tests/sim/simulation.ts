@@ -248,7 +248,10 @@ class Simulation {
       onTrim: (trim) => trim.topic.name !== TABLE_TOPIC && this.#topicAdmin.onTrim(trim),
       onFailure,
     });
-    const knownHighWatermarks = this.#knownHighWatermarks = new KnownHighWatermarks({ groundTruth, shape });
+    const knownHighWatermarks = this.#knownHighWatermarks = new KnownHighWatermarks({
+      groundTruth,
+      shape,
+    });
     const of = { clock, network, shape, transcript, hosts, knownHighWatermarks, onFailure };
     this.#topicAdmin = new TopicAdmin({ ...of, random: random.fork("keeper"), groundTruth });
     this.#workload = new Workload({

@@ -101,7 +101,9 @@ Deno.test("Simulated clusters come back from their bucket, as of any moment", as
     ...rangesOf("briefBucket", { to: SEEDS_MAX }),
   ];
   const { totals } = await mustHold(ranges, { atLeast: 6, seconds: 15 });
-  for (const count of ["restores", "sweptRestorePoints", "sweptTails", "released", "swaps", "lost"]) {
+  for (
+    const count of ["restores", "sweptRestorePoints", "sweptTails", "released", "swaps", "lost"]
+  ) {
     assert.ok(totals[count]! > 0, `no ${count}`);
   }
 });

@@ -6,9 +6,13 @@
 
 import assert from "node:assert/strict";
 import type { ClusterBroker } from "../../server/broker/mod.ts";
-import { messagesOf, DecompressionBudget } from "../../server/records/mod.ts";
+import { DecompressionBudget, messagesOf } from "../../server/records/mod.ts";
 import { isOffloaded, type SegmentInfo } from "../../server/metadata/mod.ts";
-import { jobProblems, tieredStorageLines, tieredStorageProblems } from "../../server/reports/mod.ts";
+import {
+  jobProblems,
+  tieredStorageLines,
+  tieredStorageProblems,
+} from "../../server/reports/mod.ts";
 import { MergedReader } from "../../server/protocols/http/merged_reader.ts";
 import { ERROR_CODES } from "../../server/protocols/kafka/codec/mod.ts";
 import { keyedBatch, producedBatch } from "../helpers/records/mod.ts";
@@ -34,7 +38,9 @@ async function setUp(seed: string, settings = LOCAL, nodes = 3) {
   const until = (isDone: () => boolean) => clock.runUntil(isDone, { maxMs: 5 * STEP_MS_MAX });
   let written = 0;
   return {
-    ...{ ...cluster, released, until },
+    ...cluster,
+    released,
+    until,
     /** The values count from 0, and the times are a thousand times those. */
     write: async (count: number, name = "t") => {
       for (const end = written + count; written < end; written++) {
@@ -109,7 +115,8 @@ Deno.test("Each limit of the local retention counts alone, in all partitions, an
     "partitions=2 local_retention_bytes=1000000 local_retention_ms=30000",
   );
   const released = () =>
-    machines[0]!.node!.inspect().metadata.partitions.get("t/1")!.segments.filter(isOffloaded).length;
+    machines[0]!.node!.inspect().metadata.partitions.get("t/1")!.segments.filter(isOffloaded)
+      .length;
   await write(13, "t/1");
   await clock.runFor(20_000);
   assert.equal(released(), 0);
@@ -282,7 +289,11 @@ Deno.test("One Fetch, and one reader of HTTP, wait for the old data of many part
   await cluster.administer(async (broker) => {
     const startMs = clock.nowMs(), turns = clock.turns;
     const reader = new MergedReader({
-      ...{ broker, turns, unpacking: new DecompressionBudget(clock), filter: null, isBackward: false },
+      broker,
+      turns,
+      unpacking: new DecompressionBudget(clock),
+      filter: null,
+      isBackward: false,
       topic: { name: "t", topicId: (await broker.offsets("t")).topicId },
       places: new Map(all.map(({ index }) => [index, 0])),
     });

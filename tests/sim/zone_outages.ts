@@ -90,7 +90,11 @@ class ZoneOutages {
     });
     const transcript = this.#transcript = new Transcript(() => clock.nowMs(), onLine);
     const environment: MachineEnvironment = {
-      ...{ clock, network, random, shape, transcript },
+      clock,
+      network,
+      random,
+      shape,
+      transcript,
       onFailure: (message) => this.fail(message),
       onSpecEvent: (event) => {
         const refusal = this.#problems.length === 0 ? this.#conformance.accept(event) : null;
@@ -120,9 +124,15 @@ class ZoneOutages {
     await this.#phases().catch((error) => this.fail(error.message));
     for (const machine of this.#machines) machine.kill();
     return {
-      ...{ seed: this.#seed, problems: this.#problems, refusal: this.#refusal },
-      ...{ digest: this.#transcript.digest, lines: this.#transcript.lines },
-      ...{ trimmed: 0, swaps: 0, deleted: 0, faults: this.#faults },
+      seed: this.#seed,
+      problems: this.#problems,
+      refusal: this.#refusal,
+      digest: this.#transcript.digest,
+      lines: this.#transcript.lines,
+      trimmed: 0,
+      swaps: 0,
+      deleted: 0,
+      faults: this.#faults,
       simulatedMs: this.#clock.nowMs(),
       acknowledged: this.#acknowledged.length,
     };

@@ -72,7 +72,10 @@ async function setUp(seed: string, { nodes = 3, entries = 1000, diskMsMax = 0.2 
     const { rack = zoneOf(node), partitions = 1, ...rest } = options;
     const client = await SimKafkaClient.connect(cluster, "consumer", `n${node}`);
     const { responses } = await client.ask("Fetch", 12, {
-      ...{ maxWaitMs: 0, minBytes: 1, rackId: rack, ...rest },
+      maxWaitMs: 0,
+      minBytes: 1,
+      rackId: rack,
+      ...rest,
       topics: [{
         topic: "t",
         partitions: Array.from({ length: partitions }, (_, partition) => (
@@ -89,7 +92,13 @@ async function setUp(seed: string, { nodes = 3, entries = 1000, diskMsMax = 0.2 
     return { ...first, all, values, atMs: clock.nowMs() };
   };
   return {
-    ...{ ...cluster, ask, begin, follower, leader, open, tap },
+    ...cluster,
+    ask,
+    begin,
+    follower,
+    leader,
+    open,
+    tap,
     other: replicas.find((id) => id !== leader && id !== follower)!,
     fetch: (...args: Parameters<typeof begin>) => clock.settle(begin(...args)),
     put: async (value: string) => assert.equal(await ask(`PUT t ${value}${PADDING}`), "OK"),
@@ -289,7 +298,9 @@ Deno.test("A fetch of many idle partitions costs one call to each leader", async
   tap.calls.length = 0;
   const { all } = await fetch(follower, 0, { partitions });
   assert.deepEqual(all.map(({ highWatermark }) => highWatermark), Array(partitions).fill(0));
-  const reads = tap.calls.filter((method) => method === "partitionEndOffsets" || method === "readOpen");
+  const reads = tap.calls.filter((method) =>
+    method === "partitionEndOffsets" || method === "readOpen"
+  );
   assert.deepEqual(reads, ["partitionEndOffsets", "partitionEndOffsets"]);
   finish();
 });

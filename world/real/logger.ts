@@ -7,7 +7,7 @@
 import type { Clock } from "../clock.ts";
 import { printableJson, printableText } from "../printable.ts";
 import { LOG_LEVELS, type LogFields, type Logger, type LogLevel } from "../logger.ts";
-import { openOutputCapacity, NON_BLOCKING_WRITE_BYTES } from "./output_capacity.ts";
+import { NON_BLOCKING_WRITE_BYTES, openOutputCapacity } from "./output_capacity.ts";
 
 /** Its file descriptor. */
 const STDERR = 2;

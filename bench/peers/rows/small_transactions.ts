@@ -72,7 +72,8 @@ async function producerOf(
     writer.addFields({ offset: 0, timestampMs: Date.now() }, [null, value]);
     const records = writer.finish({ leaderEpoch: -1, crc32c, producer });
     const request = {
-      ...{ acks: -1, timeoutMs: TIMEOUT_MS },
+      acks: -1,
+      timeoutMs: TIMEOUT_MS,
       transactionalId: isTransactional ? transactionalId : null,
       topicData: [{ name: topic, partitionData: [{ index: 0, records }] }],
     };

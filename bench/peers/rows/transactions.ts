@@ -69,8 +69,12 @@ export const smallTransactions: Row = {
       kafka.close();
       let beforeUs = 0;
       const timesMs = await runSmallLoad({
-        ...{ topic, port: await leaderPort(server, topic), producers: PRODUCERS, seconds },
-        ...{ isTransactional: true, valueBytes: 100 },
+        topic,
+        port: await leaderPort(server, topic),
+        producers: PRODUCERS,
+        seconds,
+        isTransactional: true,
+        valueBytes: 100,
         onStart: () => beforeUs = processorUsOf(coordinator),
       });
       keep("transactions/s", timesMs.length / seconds);
@@ -91,8 +95,12 @@ export const rollovers: Row = {
         const settings = segmentBytes ? { "segment.bytes": `${segmentBytes}` } : {};
         await withTopic(server, { partitions: 1, settings }, async (topic) => {
           const timesMs = await runSmallLoad({
-            ...{ topic, port: server.ports[0]!, producers: PRODUCERS, seconds },
-            ...{ isTransactional: kind !== "plain", valueBytes: ROLLOVERS.valueBytes },
+            topic,
+            port: server.ports[0]!,
+            producers: PRODUCERS,
+            seconds,
+            isTransactional: kind !== "plain",
+            valueBytes: ROLLOVERS.valueBytes,
           });
           const name = segmentBytes ? `${kind} with rollovers` : kind;
           const { current_segment: segments } = await stateOf(server.ports[0]!, topic);

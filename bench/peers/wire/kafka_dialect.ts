@@ -13,7 +13,7 @@ import { encodeBatch } from "../../../tests/helpers/records/mod.ts";
 import { crc32cByTables } from "../../../storage/mod.ts";
 import { concatBytes, sleep } from "../../../world/mod.ts";
 import { RealClock } from "../../../world/real/mod.ts";
-import { type ResponseRule, type Dialect, text, withConnection } from "./dialect.ts";
+import { type Dialect, type ResponseRule, text, withConnection } from "./dialect.ts";
 
 const PRODUCE_VERSION = 9;
 const CREATE_TOPICS_VERSION = 5;

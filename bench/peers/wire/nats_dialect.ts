@@ -6,7 +6,7 @@
  */
 
 import { concatBytes } from "../../../world/mod.ts";
-import { type ResponseRule, converse, type Dialect, text, withConnection } from "./dialect.ts";
+import { converse, type Dialect, type ResponseRule, text, withConnection } from "./dialect.ts";
 
 const SUBJECT = "bench.in";
 const HELLO = 'CONNECT {"verbose":false}\r\n';
@@ -27,8 +27,14 @@ export class NatsDialect implements Dialect {
 
   async prepare(port: number): Promise<void> {
     const stream = JSON.stringify({
-      ...{ name: "BENCH", subjects: [SUBJECT], storage: "file", retention: "limits" },
-      ...{ num_replicas: 1, max_bytes: -1, max_msgs: -1, discard: "old" },
+      name: "BENCH",
+      subjects: [SUBJECT],
+      storage: "file",
+      retention: "limits",
+      num_replicas: 1,
+      max_bytes: -1,
+      max_msgs: -1,
+      discard: "old",
     });
     const create = `PUB $JS.API.STREAM.CREATE.BENCH made ${stream.length}\r\n${stream}\r\n`;
     await withConnection(port, async (connection) => {

@@ -5,7 +5,7 @@
  */
 
 import { concatBytes } from "../../../world/mod.ts";
-import { type ResponseRule, converse, type Dialect, text, withConnection } from "./dialect.ts";
+import { converse, type Dialect, type ResponseRule, text, withConnection } from "./dialect.ts";
 
 /** Appends to one stream. */
 export class RedisDialect implements Dialect {

@@ -53,7 +53,9 @@ export function walrus(
       const ports = findFreePorts(2 * nodes);
       const [raftPorts, clientPorts] = [ports.slice(0, nodes), ports.slice(nodes)];
       const cluster = new LocalCluster({
-        ...{ folder, raftPorts, clientPorts },
+        folder,
+        raftPorts,
+        clientPorts,
         ...source !== undefined && { script: `${source}/main.ts` },
         environment: { WALRUS_GROUP_INITIAL_REBALANCE_DELAY_MS: "0" },
       });

@@ -6,7 +6,7 @@
 
 import { RequestWriter, WalrusClient } from "../../../client/mod.ts";
 import { PATIENT } from "../../../tests/helpers/client/mod.ts";
-import { type ResponseRule, type Dialect, text } from "./dialect.ts";
+import { type Dialect, type ResponseRule, text } from "./dialect.ts";
 
 /** The topic of single appends, on all servers that have names for topics. */
 export const TOPIC = "bench";

@@ -68,7 +68,9 @@ function admitByIdentity(
   hello: Hello,
   side: "incoming" | "outgoing",
 ): Admission {
-  const refusal = side === "outgoing" ? rejectionOfWelcome(hello) : rejectionOfUnknownNode(view, hello);
+  const refusal = side === "outgoing"
+    ? rejectionOfWelcome(hello)
+    : rejectionOfUnknownNode(view, hello);
   if (refusal !== null) return refusal;
   if (hello.nodeId === view.nodeId) {
     return {

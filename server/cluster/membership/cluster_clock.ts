@@ -11,7 +11,7 @@
  */
 
 import type { Clock, Logger, Scheduler, Timer } from "../../../world/mod.ts";
-import { type WallTimeRange, WallClockBounds } from "./wall_clock_bounds.ts";
+import { WallClockBounds, type WallTimeRange } from "./wall_clock_bounds.ts";
 
 /** A larger difference between clocks is logged, milliseconds. */
 const CLOCK_SKEW_MS = 60_000;

@@ -12,7 +12,13 @@ import {
 import type { Metadata, NodeInfo } from "../../metadata/mod.ts";
 import { type Logger, silentLogger } from "../../../world/mod.ts";
 import { SeededRandom, SimClock } from "../../../tests/sim/world/mod.ts";
-import { admitNewNode, requestJoin, isClusterAt, logExistingMembership, serveJoin } from "./join.ts";
+import {
+  admitNewNode,
+  isClusterAt,
+  logExistingMembership,
+  requestJoin,
+  serveJoin,
+} from "./join.ts";
 import { publicKeyOf } from "./sealed_secret.ts";
 
 function nodeOf(incarnation: string): NodeInfo {
@@ -121,7 +127,8 @@ Deno.test("requestJoin() warns if it is still refused after some seconds, and co
   const log: Logger["log"] = (level, _message, fields) =>
     void lines.push(`${level} ${fields?.reason}`);
   const parts = {
-    ...{ clock, signal: end.signal },
+    clock,
+    signal: end.signal,
     peers: { callAddress: () => Promise.reject(refusal("needsToken")) },
     logger: { ...silentLogger, log },
   };
@@ -139,7 +146,9 @@ Deno.test("requestJoin() logs what each address answers", async () => {
     void lines.push(`${level} ${fields?.reason}`);
   const callAddress = ({ host }: { host: string }) => Promise.reject(new Error(host));
   const parts = {
-    ...{ clock, peers: { callAddress }, signal: end.signal },
+    clock,
+    peers: { callAddress },
+    signal: end.signal,
     logger: { ...silentLogger, log },
   };
   const addresses = ["n1", "n2"].map((host) => ({ host, port: 6000 }));

@@ -97,7 +97,9 @@ export class Membership {
     this.#handleAnnounced();
     const { metadata, logger } = this.#parts;
     const { declaredLost } = metadata.state;
-    for (const node of this.#declaredLost) if (!declaredLost.has(node)) this.#declaredLost.delete(node);
+    for (const node of this.#declaredLost) {
+      if (!declaredLost.has(node)) this.#declaredLost.delete(node);
+    }
     for (const node of declaredLost) {
       if (this.#declaredLost.has(node)) continue;
       this.#declaredLost.add(node);

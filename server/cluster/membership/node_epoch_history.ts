@@ -5,7 +5,7 @@
  * @module
  */
 
-import { ForeignDirectoryError, preserveDirectoryAdvice, type Log } from "../../../storage/mod.ts";
+import { ForeignDirectoryError, type Log, preserveDirectoryAdvice } from "../../../storage/mod.ts";
 import { DiskError, type Logger } from "../../../world/mod.ts";
 import type { IdentityFile } from "./identity.ts";
 import {

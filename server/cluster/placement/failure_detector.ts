@@ -45,7 +45,9 @@ interface NodeProcess {
 }
 
 /** Asks a voter whether it has the sign for this process. If it hasn't yet, it answers when it has, or after `failoverMs`. */
-const DETECTOR_RPC = defineService("failureDetector", { isPortClosed: rpc<NodeProcess, boolean>() });
+const DETECTOR_RPC = defineService("failureDetector", {
+  isPortClosed: rpc<NodeProcess, boolean>(),
+});
 
 /** What the detector is made from. */
 export interface FailureDetectorParts {

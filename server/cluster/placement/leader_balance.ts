@@ -29,7 +29,10 @@ export function leaderInTurn(
   current: number,
   { available, leads }: { available: readonly number[]; leads: LeaderCounts },
 ): number {
-  return nextLeader(current, available.filter((id) => !isOverloadedLeader(id, { available, leads })));
+  return nextLeader(
+    current,
+    available.filter((id) => !isOverloadedLeader(id, { available, leads })),
+  );
 }
 
 /**

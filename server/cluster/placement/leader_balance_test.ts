@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { type MetadataState, openSegmentOf } from "../../metadata/mod.ts";
 import { creation, sealing, stateAfter } from "../../../tests/helpers/metadata/mod.ts";
-import { firstLeaders, stickyLeader, leaderInTurn, nextLeader } from "./leader_balance.ts";
+import { firstLeaders, leaderInTurn, nextLeader, stickyLeader } from "./leader_balance.ts";
 
 Deno.test("nextLeader() returns the available nodes in turn, in the order of their ids", () => {
   assert.equal(nextLeader(1, [3, 1, 2]), 2);

@@ -9,7 +9,7 @@
 
 import type { Clock } from "../../../world/mod.ts";
 import type { MetadataState } from "../../metadata/mod.ts";
-import { LeaderMoves, isOverloadedLeader } from "./leader_moves.ts";
+import { isOverloadedLeader, LeaderMoves } from "./leader_moves.ts";
 import type { Liveness } from "./liveness.ts";
 import { FREE_SHARE_MIN, type Topology } from "./topology.ts";
 
@@ -78,11 +78,13 @@ export class LeaderBalancer {
     const receivers = topology().leadersAmong(available, RECEIVER_FREE_SHARE_MIN);
     const leaders = available.filter((id) => id === node || receivers.includes(id));
     // The leaders of busy topics with one partition change all the time. Only what lasts counts.
-    if (!isOverloadedLeader(node, { available: leaders, leads })) this.#overloadedSinceMs = Infinity;
-    else this.#overloadedSinceMs = Math.min(this.#overloadedSinceMs, nowMs);
+    if (!isOverloadedLeader(node, { available: leaders, leads })) {
+      this.#overloadedSinceMs = Infinity;
+    } else this.#overloadedSinceMs = Math.min(this.#overloadedSinceMs, nowMs);
     if (nowMs - this.#sameSinceMs < afterMs * 2 ** this.#timesUndone) return null;
     // Moves within topics change the sum, too. So they come first.
-    const isOfAllTopics = last?.isWithinTopics === false && nowMs - this.#overloadedSinceMs >= afterMs;
+    const isOfAllTopics = last?.isWithinTopics === false &&
+      nowMs - this.#overloadedSinceMs >= afterMs;
     const movesMax = MOVES_PER_CHECK;
     return this.#last = new LeaderMoves({
       node,

@@ -1,7 +1,12 @@
 import assert from "node:assert/strict";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { type MetadataState, openSegmentOf } from "../../metadata/mod.ts";
-import { creation, registration, sealing, stateAfter } from "../../../tests/helpers/metadata/mod.ts";
+import {
+  creation,
+  registration,
+  sealing,
+  stateAfter,
+} from "../../../tests/helpers/metadata/mod.ts";
 import { LeaderBalancer } from "./leader_balancer.ts";
 import { Topology } from "./topology.ts";
 

@@ -145,7 +145,10 @@ export class LeaderMoves {
   }
 
   /** The node that leads the fewest of these partitions, if it and this one are more even after a move. */
-  #receiver({ counts, hasTransferred }: Planned, isAllowed: (id: number) => boolean): number | null {
+  #receiver(
+    { counts, hasTransferred }: Planned,
+    isAllowed: (id: number) => boolean,
+  ): number | null {
     const { node } = this.#parts;
     const count = counts.of(node);
     const leadsMost = this.#others.every((id) =>

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { type Command, type MetadataState, openSegmentOf } from "../../metadata/mod.ts";
 import { creation, sealing, stateAfter } from "../../../tests/helpers/metadata/mod.ts";
-import { LeaderMoves, isOverloadedLeader } from "./leader_moves.ts";
+import { isOverloadedLeader, LeaderMoves } from "./leader_moves.ts";
 
 /** More rounds than any of these clusters needs. */
 const ROUNDS_MAX = 100;
@@ -140,7 +140,11 @@ Deno.test("LeaderMoves leave small differences and internal topics alone", () =>
   const state = stateAfter(repeat(5, 0).map((_, i) => creation([1], { topic: `$${i}` })));
   const { leads } = state;
   const moves = new LeaderMoves({
-    ...{ node: 1, available, leads, isOfAllTopics: true, movesMax: 9 },
+    node: 1,
+    available,
+    leads,
+    isOfAllTopics: true,
+    movesMax: 9,
   });
   for (const partition of state.partitions.values()) {
     assert.equal(moves.nextLeaderOf(partition), null);

@@ -14,7 +14,7 @@ import type {
 } from "../../metadata/mod.ts";
 import { isInternal, openSegmentOf } from "../../metadata/mod.ts";
 import type { Placement } from "../../replication/mod.ts";
-import { firstLeaders, stickyLeader, leaderInTurn } from "./leader_balance.ts";
+import { firstLeaders, leaderInTurn, stickyLeader } from "./leader_balance.ts";
 import type { Liveness } from "./liveness.ts";
 import { type SegmentKey, Topology } from "./topology.ts";
 import type { Volumes } from "./volumes.ts";

@@ -1,5 +1,10 @@
 import assert from "node:assert/strict";
-import { creation, registration, sealing, stateAfter } from "../../../tests/helpers/metadata/mod.ts";
+import {
+  creation,
+  registration,
+  sealing,
+  stateAfter,
+} from "../../../tests/helpers/metadata/mod.ts";
 import { openSegmentOf } from "../../metadata/mod.ts";
 import { Placer, placeReplicas } from "./placement.ts";
 import { Topology } from "./topology.ts";

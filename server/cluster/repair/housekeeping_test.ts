@@ -63,7 +63,10 @@ async function sealedByCheck(next: number[], more: Partial<PartitionInfo> = {}):
     return Promise.resolve(0);
   };
   const parts = fake<HousekeepingParts>({
-    ...{ clock, jobs: silentJobs(clock), logger: silentLogger, segments: { check } },
+    clock,
+    jobs: silentJobs(clock),
+    logger: silentLogger,
+    segments: { check },
     balancer: { plan: () => null },
     metadata: { state: { nodes, draining: new Set<number>() } },
     liveness: {

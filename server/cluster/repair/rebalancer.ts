@@ -12,7 +12,12 @@ import {
   type RebalanceBounds,
   segmentSubject,
 } from "../../common/mod.ts";
-import { type Metadata, type PartitionInfo, type SegmentInfo, segmentOf } from "../../metadata/mod.ts";
+import {
+  type Metadata,
+  type PartitionInfo,
+  type SegmentInfo,
+  segmentOf,
+} from "../../metadata/mod.ts";
 import { FREE_SHARE_FLOOR, MovePlan, newestFirst, type PlannedMove } from "./move_plan.ts";
 import type { NodeSlots } from "./node_slots.ts";
 import { type RepairView, sourceFor } from "./repair_plan.ts";

@@ -6,7 +6,7 @@ import { BUCKET } from "../../replication/mod.ts";
 import { Topology } from "../placement/mod.ts";
 import { NodeSlots } from "./node_slots.ts";
 import { RepairList } from "./repair_list.ts";
-import { type RepairView, stepFor, underReplication, targetReplicas } from "./repair_plan.ts";
+import { type RepairView, stepFor, targetReplicas, underReplication } from "./repair_plan.ts";
 import {
   creation,
   registration,

@@ -123,7 +123,10 @@ Deno.test("Scrub reads the stored bytes in 14 days, if no rate is configured", a
   await clock.settle(log.append(batchOf(new Uint8Array(200))));
   const rateWith = async (fileBytes: number) => {
     const scrub = new Scrub({
-      ...{ clock, random, jobs: silentJobs(clock), logger: silentLogger },
+      clock,
+      random,
+      jobs: silentJobs(clock),
+      logger: silentLogger,
       store: fake<typeof store>({
         list: () => store.list(),
         get: (name: string) => store.get(name),

@@ -12,6 +12,7 @@ import { assert, type Clock, type Logger, sleep } from "../../../world/mod.ts";
 import { type Metadata, segmentOf } from "../../metadata/mod.ts";
 import type { Volume } from "../placement/mod.ts";
 import {
+  AggregatedLog,
   BUCKET,
   type CopiedSlice,
   type CopySlice,
@@ -19,7 +20,6 @@ import {
   isSameDigest,
   type SegmentTarget,
   segmentWith,
-  AggregatedLog,
   targetOf,
 } from "../../replication/mod.ts";
 import {

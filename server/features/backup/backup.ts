@@ -19,8 +19,8 @@ import {
   type BackupContext,
   type BackupStatus,
   callerOf,
-  serveBackup,
   type PlannerStatus,
+  serveBackup,
   type UploadJob,
   type UploadResult,
 } from "./backup_calls.ts";
@@ -146,7 +146,10 @@ export class Backup {
     this.endpoints = serveBackup(parts, this);
     this.#parts = parts;
     this.#context = {
-      ...{ ...parts, ...config, ...BUCKET_BOUNDS, ...bounds },
+      ...parts,
+      ...config,
+      ...BUCKET_BOUNDS,
+      ...bounds,
       writer: writerOf({ id: nodeId, nodeEpoch }),
       call: callerOf(parts, this.endpoints),
     };
@@ -280,7 +283,10 @@ export class Backup {
 
   #learn({ backupLagMs, unverifiedMs, ...status }: PlannerStatus): void {
     if (unverifiedMs !== null) this.#verifiedMs = this.#context.clock.nowMs() - unverifiedMs;
-    this.#status = { ...status, restorePointMs: status.restorePointMs ?? this.#status.restorePointMs };
+    this.#status = {
+      ...status,
+      restorePointMs: status.restorePointMs ?? this.#status.restorePointMs,
+    };
     if (backupLagMs === null) return;
     const currentMs = this.#context.clock.nowMs() - backupLagMs;
     this.#currentMs = Math.max(this.#currentMs ?? -Infinity, currentMs);
@@ -303,7 +309,8 @@ export class Backup {
         sweepsAtOnce,
         applied: () => raft.status.applied,
       }),
-      ...{ tenure, end: null },
+      tenure,
+      end: null,
     };
     planning.end?.cancel();
     planning.end = clock.after(PLANNER_TERM_MS, () => this.#endPlanning());

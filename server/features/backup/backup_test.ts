@@ -17,7 +17,9 @@ async function rateOf({ appended, asked }: { appended: number; asked: number }):
   const locate = (from: number) => Promise.resolve({ to: from + 1, lengthBytes: 2 * MB });
   let spreadMs = 0;
   const backup = new Backup(fake<BackupParts>({
-    ...{ clock, nodeId: 1, nodeEpoch: crypto.randomUUID(), folder: "c" },
+    clock,
+    nodeId: 1,
+    nodeEpoch: crypto.randomUUID(),
     logs: { get: () => ({ endPosition: 500, damage: [], locate }) },
     buildObject: async ({ steps }: ObjectPlan) => {
       for await (const [step] of steps) if (step && "frames" in step) spreadMs = step.spreadMs!;
@@ -29,7 +31,8 @@ async function rateOf({ appended, asked }: { appended: number; asked: number }):
   const startMs = clock.nowMs();
   await clock.settle(
     BACKUP_RPC.upload.call(peers, 1, {
-      ...{ object: { kind: "piece" }, ranges: [{ ...id, from: 0, to: 500 }] },
+      object: { kind: "piece" },
+      ranges: [{ ...id, from: 0, to: 500 }],
       folder: "cluster",
       pace: { key: "", bytesPerSecond: asked * MB },
     }),

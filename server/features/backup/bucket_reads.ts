@@ -9,10 +9,10 @@ import { type ReadLimits, type ReadResult, RecordReader } from "../../../storage
 import { type Clock, MalformedError } from "../../../world/mod.ts";
 import { bisect, BoundedMap, REQUEST_TIMEOUT_MS, UnavailableError } from "../../common/mod.ts";
 import {
-  logStartOffsetOf,
   foldedRangeOf,
   isFolded,
   isOffloaded,
+  logStartOffsetOf,
   type MetadataState,
   type PartitionInfo,
   segmentAt,
@@ -23,9 +23,9 @@ import { RangeCache, type SegmentLocation, sliceRecords } from "../../partitions
 import {
   type Digest,
   type Manifests,
-  WouldBlockError,
   type StoredLog,
   type StoredLogs,
+  WouldBlockError,
 } from "../../replication/mod.ts";
 import {
   BucketSource,
@@ -104,7 +104,10 @@ export function bucketReadsOf(
 /** Calls `use` until the cache has all that it needs. */
 async function attempt<T>(
   shared: Shared,
-  { isNonBlocking, isRetry = false, ...stored }: Stored & { isNonBlocking: boolean; isRetry?: boolean },
+  { isNonBlocking, isRetry = false, ...stored }: Stored & {
+    isNonBlocking: boolean;
+    isRetry?: boolean;
+  },
   use: () => T,
 ): Promise<T> {
   const { clock, outcomes, waitMsMax } = shared;

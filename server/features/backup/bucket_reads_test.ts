@@ -1,6 +1,16 @@
 import assert from "node:assert/strict";
-import { crc32cByTables, joinCrc32c, RecordBatchBuilder, RecordReader } from "../../../storage/mod.ts";
-import { creation, registration, sealing, stateAfter } from "../../../tests/helpers/metadata/mod.ts";
+import {
+  crc32cByTables,
+  joinCrc32c,
+  RecordBatchBuilder,
+  RecordReader,
+} from "../../../storage/mod.ts";
+import {
+  creation,
+  registration,
+  sealing,
+  stateAfter,
+} from "../../../tests/helpers/metadata/mod.ts";
 import { SeededRandom, SimBucket, SimClock } from "../../../tests/sim/world/mod.ts";
 import { concatBytes } from "../../../world/mod.ts";
 import { WouldBlockError } from "../../replication/mod.ts";
@@ -76,8 +86,11 @@ Deno.test("A log in the bucket returns each record by its position, its offset a
   ) {
     const expected = {
       bytes: records.bytes.subarray(reader.recordStart, reader.end),
-      ...{ count: reader.positions, entryCount: reader.offsets, isContinued: false },
-      ...{ firstPosition: position, firstOffset: offset },
+      count: reader.positions,
+      entryCount: reader.offsets,
+      isContinued: false,
+      firstPosition: position,
+      firstOffset: offset,
     };
     const inside = reader.positions - 1;
     assert.deepEqual(await clock.settle(log.read(position + inside, { maxBytes: 1 })), expected);
@@ -137,7 +150,8 @@ Deno.test("Impatient readers of many segments wait together, within the memory, 
 
 Deno.test("Readers get an error while the bucket is silent, or its object is missing or another one", async () => {
   const { bucket, clock, name, open, partition } = await setUp(2 * MIB);
-  const read = (isNonBlocking = false) => clock.settle(open(1, isNonBlocking).read(0, { maxBytes: 1 }));
+  const read = (isNonBlocking = false) =>
+    clock.settle(open(1, isNonBlocking).read(0, { maxBytes: 1 }));
   bucket.intercept = () => "slow";
   await assert.rejects(read(), /segment 1 of t can't be read from the bucket now: no answer/);
   await assert.rejects(read(true), /no answer/);

@@ -136,7 +136,9 @@ export class BucketSource {
     }
     if (range.value !== null) return range.value;
     if (range.error !== null) throw new UnavailableError(range.error.message);
-    if (this.#clock.nowMs() - range.usedMs < this.#waitMsMax) throw new WouldBlockError(range.arrival);
+    if (this.#clock.nowMs() - range.usedMs < this.#waitMsMax) {
+      throw new WouldBlockError(range.arrival);
+    }
     throw new UnavailableError(`no answer has come within ${this.#waitMsMax} ms`);
   }
 }

@@ -131,14 +131,23 @@ export interface SegmentIndex {
 }
 
 const BLOCK_FIELDS = {
-  ...{ position: u64, offset: u64, count: u64, entryCount: u64, at: u64, lengthBytes: u32 },
-  ...{ timestampMsMax: timestamp, checksum: u32 },
+  position: u64,
+  offset: u64,
+  count: u64,
+  entryCount: u64,
+  at: u64,
+  lengthBytes: u32,
+  timestampMsMax: timestamp,
+  checksum: u32,
 };
 const BLOCKS: Field<SegmentBlock[]> = list(
   struct<SegmentBlock>({ ...BLOCK_FIELDS, sha256: sha256Field }),
 );
 const PIECE: Field<Piece> = struct<Piece>({
-  ...{ partition: string, topicEpoch: u32, segment: u32, baseOffset: u64 },
+  partition: string,
+  topicEpoch: u32,
+  segment: u32,
+  baseOffset: u64,
   ...BLOCK_FIELDS,
 });
 

@@ -153,7 +153,10 @@ export class Folding {
     const { clock, segments } = this.#parts, led = segments.led(partition.name);
     if (led === undefined) return 0;
     const view = { ...openPartOf(led), wallMs: earliestWallMs(clock) };
-    return firstRetained({ ...partition, segments: [...first, ...partition.segments.slice(1)] }, view);
+    return firstRetained(
+      { ...partition, segments: [...first, ...partition.segments.slice(1)] },
+      view,
+    );
   }
 
   /** The newest range of each partition that must be unfolded. Those that return to the disks wait for earlier ones. */

@@ -1,5 +1,9 @@
 import assert from "node:assert/strict";
-import { crc32cByTables as crc32c, RecordBatchBuilder, splitRecords } from "../../../storage/mod.ts";
+import {
+  crc32cByTables as crc32c,
+  RecordBatchBuilder,
+  splitRecords,
+} from "../../../storage/mod.ts";
 import { forgedSegment } from "../../../tests/helpers/world/forged_objects.ts";
 import {
   bytesMaxOf,
@@ -12,20 +16,20 @@ import {
 import { sha256InBackground } from "../../../world/real/mod.ts";
 import {
   BLOCK_BYTES,
+  chunkObjectName,
   DataObjectWriter,
   decodeSegmentHeader,
   encodeRestorePoint,
-  type RestorePoint,
-  restorePointObjectName,
   type ObjectSource,
   parseRestorePointName,
   parseSegmentObjectName,
   parseTailName,
-  chunkObjectName,
   readBlocks,
   readRestorePoint,
   readSegmentIndex,
   readTailIndex,
+  type RestorePoint,
+  restorePointObjectName,
   segmentObjectName,
   sharedTailName,
 } from "./mod.ts";
@@ -162,11 +166,20 @@ Deno.test("a moment is read as it was written, with about 12 bytes for a partiti
     name: i === 0 ? "orders" : i === 999 ? "$offsets" : `orders/${i}`,
     topicEpoch: i === 999 ? 1 : 4,
     first: i === 5 ? { segment: 56, position: 0, offset: 0 } : second,
-    ...{ second, bytes: 128, firstSegment: i % 2, isUnresponsive: i === 7 },
+    second,
+    bytes: 128,
+    firstSegment: i % 2,
+    isUnresponsive: i === 7,
   }));
   const moment: RestorePoint = {
-    ...{ timeMs: 2, startMs: 1, snapshotIndex: 3, indexBefore: 4, indexAfter: 5, partitions },
-    ...{ commands: [{ index: 4, bytes: Uint8Array.of(1, 2) }], tails: ["tail/minutes/x"] },
+    timeMs: 2,
+    startMs: 1,
+    snapshotIndex: 3,
+    indexBefore: 4,
+    indexAfter: 5,
+    partitions,
+    commands: [{ index: 4, bytes: Uint8Array.of(1, 2) }],
+    tails: ["tail/minutes/x"],
   };
   const object = encodeRestorePoint(moment);
   assert.ok(object.length < 14_000);

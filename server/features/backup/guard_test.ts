@@ -1,5 +1,10 @@
 import assert from "node:assert/strict";
-import { creation, registration, sealing, stateAfter } from "../../../tests/helpers/metadata/mod.ts";
+import {
+  creation,
+  registration,
+  sealing,
+  stateAfter,
+} from "../../../tests/helpers/metadata/mod.ts";
 import { NO_JITTER } from "../../../tests/helpers/no_jitter.ts";
 import { SimBucket, SimClock } from "../../../tests/sim/world/mod.ts";
 import { type Logger, type ObjectStore, silentLogger } from "../../../world/mod.ts";
@@ -14,7 +19,9 @@ const ONE = new Uint8Array(1);
 function setUp() {
   const clock = new SimClock(), bucket = new SimBucket({ clock });
   const state = stateAfter([
-    ...[registration(1), registration(2), creation([1])],
+    registration(1),
+    registration(2),
+    creation([1]),
     sealing(1, 1, { expectedNodeEpoch: "r1", nextReplicas: [1] }),
   ]);
   const lines: string[] = [], dead = new Set<number>();
@@ -22,7 +29,11 @@ function setUp() {
   const start = (id: number, store: ObjectStore = bucket.store()) => {
     const guard = new BucketGuard({
       random: NO_JITTER,
-      ...{ store, clock, clusterId: "c", self: state.nodes.get(id)!, everyMs: MINUTE_MS },
+      store,
+      clock,
+      clusterId: "c",
+      self: state.nodes.get(id)!,
+      everyMs: MINUTE_MS,
       logger: id === 1 ? logger : silentLogger,
       metadata: { state, refresh: () => Promise.resolve() },
       isLive: (node) => !dead.has(node),

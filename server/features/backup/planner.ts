@@ -310,9 +310,9 @@ export class Planner {
     await this.#context.clock.turns.next("background");
     const partitions = new Map(all.map((partition) => [partition.name, partition]));
     this.#newest = { indexBefore, timeMs, partitions };
-    this.#silent = all.filter(({ isUnresponsive }) => isUnresponsive).slice(0, SHOWN_MAX).map(({ name }) =>
-      name
-    );
+    this.#silent = all.filter(({ isUnresponsive }) => isUnresponsive).slice(0, SHOWN_MAX).map((
+      { name },
+    ) => name);
   }
 
   /**
@@ -387,8 +387,12 @@ export class Planner {
       await survey.queryFirstPass();
       await survey.askAgain();
       return {
-        ...{ startMs, snapshot, indexBefore: survey.indexBefore, partitions: survey.result() },
-        ...{ indexAfter: this.#context.machine.index, commands: this.#log.commandsSince(snapshot) },
+        startMs,
+        snapshot,
+        indexBefore: survey.indexBefore,
+        partitions: survey.result(),
+        indexAfter: this.#context.machine.index,
+        commands: this.#log.commandsSince(snapshot),
       };
     } finally {
       survey.close();

@@ -45,7 +45,7 @@ import {
 import { BUCKET_FORMAT, mustKnowFormat, type ObjectSource } from "./data_object.ts";
 import { mustBeValidRestorePoint, mustBeValidState } from "./restore_point_checks.ts";
 import type { Answer, IndexedCommand, RestorePoint } from "./restore_point_types.ts";
-import { type RestorePointName, parseRestorePointName, snapshotObjectName } from "./names.ts";
+import { parseRestorePointName, type RestorePointName, snapshotObjectName } from "./names.ts";
 
 /** Size limit for a restore point's object, in bytes. It has up to 16 MiB of commands, and names of partitions and tails. */
 const RESTORE_POINT_BYTES_MAX = 96 * 1024 * 1024;
@@ -56,7 +56,11 @@ const HAS_NAME = 2;
 const HAS_FIRST = 4;
 
 const HEAD = struct<Omit<RestorePoint, "partitions">>({
-  ...{ timeMs: u64, startMs: u64, snapshotIndex: u64, indexBefore: u64, indexAfter: u64 },
+  timeMs: u64,
+  startMs: u64,
+  snapshotIndex: u64,
+  indexBefore: u64,
+  indexAfter: u64,
   commands: list(struct<IndexedCommand>({ index: u64, bytes }), LIST_LIMITS),
   tails: list(string, LIST_LIMITS),
 });
@@ -70,7 +74,10 @@ export function encodeRestorePoint(moment: RestorePoint): Uint8Array {
   for (const partition of moment.partitions) {
     const { topicEpoch, first, isUnresponsive, name, second } = partition;
     const hasName = name !== next, hasFirst = !isSameLogEnd(first, second);
-    writer.u8((isUnresponsive ? IS_UNRESPONSIVE : 0) | (hasName ? HAS_NAME : 0) | (hasFirst ? HAS_FIRST : 0));
+    writer.u8(
+      (isUnresponsive ? IS_UNRESPONSIVE : 0) | (hasName ? HAS_NAME : 0) |
+        (hasFirst ? HAS_FIRST : 0),
+    );
     if (hasName) writer.string(name).u32(topicEpoch);
     writeLogEnd(writer, second);
     writeVarint(writer, partition.bytes);
@@ -82,7 +89,10 @@ export function encodeRestorePoint(moment: RestorePoint): Uint8Array {
 }
 
 /** Reads the object with this name. @throws {ObjectStoreError | MalformedError} */
-export async function readRestorePoint(source: ObjectSource, objectName: string): Promise<RestorePoint> {
+export async function readRestorePoint(
+  source: ObjectSource,
+  objectName: string,
+): Promise<RestorePoint> {
   const reader = await readChecked(source, { name: objectName, bytesMax: RESTORE_POINT_BYTES_MAX });
   let name = "", topicEpoch = 0;
   const moment = {

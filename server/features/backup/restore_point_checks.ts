@@ -24,7 +24,9 @@ const TIME_MS_MAX = 8.64e15;
 const TOPIC_NAME = /^[!-.0-~]{1,255}$/;
 
 /** @throws {MalformedError} if a name or a number is impossible. */
-export function mustBeValidRestorePoint({ partitions, startMs, tails, timeMs }: RestorePoint): void {
+export function mustBeValidRestorePoint(
+  { partitions, startMs, tails, timeMs }: RestorePoint,
+): void {
   if (Math.max(timeMs, startMs) > TIME_MS_MAX) throw invalid("time", Math.max(timeMs, startMs));
   for (const tail of tails) {
     if (!isObjectName(tail) || parseTailName(`folder/${tail}`) === null) {

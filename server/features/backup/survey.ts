@@ -61,7 +61,10 @@ export class Survey {
   /** Why the answers make no moment. */
   #flaw: string | null = null;
 
-  constructor(context: BackupContext, own: { unresponsiveSinceMs: FailingSince; signal: AbortSignal }) {
+  constructor(
+    context: BackupContext,
+    own: { unresponsiveSinceMs: FailingSince; signal: AbortSignal },
+  ) {
     this.#context = context;
     this.#unresponsiveSinceMs = own.unresponsiveSinceMs;
     this.#signal = own.signal;
@@ -90,7 +93,9 @@ export class Survey {
       cursors.first = cursors.second;
       await this.#confirm();
     }
-    const others = [...this.partitions.values()].filter(({ info }) => info.name !== INTERNAL_OFFSETS_TOPIC);
+    const others = [...this.partitions.values()].filter(({ info }) =>
+      info.name !== INTERNAL_OFFSETS_TOPIC
+    );
     await this.#ask(others, "second", LATER_STEP_MS);
   }
 

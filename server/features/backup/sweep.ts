@@ -32,12 +32,17 @@ import type { Claims } from "./claims.ts";
 import { type Piece, readSegmentIndex, readTailIndex } from "./data_object.ts";
 import { Deletions } from "./deletions.ts";
 import { FoldedLogs } from "./folded_logs.ts";
-import { type ListedRestorePoint, listRestorePoints, readRestorePoint, readStateBefore } from "./restore_point.ts";
 import {
+  type ListedRestorePoint,
+  listRestorePoints,
+  readRestorePoint,
+  readStateBefore,
+} from "./restore_point.ts";
+import {
+  type ChunkId,
   parseManifestName,
   parseSegmentObjectName,
   parseTailName,
-  type ChunkId,
   type SegmentId,
   segmentObjectName,
   snapshotObjectName,

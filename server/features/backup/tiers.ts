@@ -17,8 +17,8 @@ import {
   backupFolderOf,
   type FoldedRange,
   isFolded,
-  isPinned,
   isOffloaded,
+  isPinned,
   localRetentionOf,
   type Metadata,
   type PartitionInfo,
@@ -200,7 +200,9 @@ export class Tiers {
     // Those reads may have taken long.
     const lastCheckMs = clock.nowMs();
     await mustBeReadable(this.#parts, name);
-    if (clock.nowMs() - lastCheckMs > CHECK_AGE_MS_MAX) throw new ReportedError("the bucket is slow");
+    if (clock.nowMs() - lastCheckMs > CHECK_AGE_MS_MAX) {
+      throw new ReportedError("the bucket is slow");
+    }
     await this.#propose({ kind: "offloadSegments", folder }, due);
     logger.log("debug", "a segment has left the disks", { ...target });
   }

@@ -5,7 +5,11 @@
  * @module
  */
 
-import { type LocatedFrames, type ReadResult, UnreadableFramesError } from "../../../storage/mod.ts";
+import {
+  type LocatedFrames,
+  type ReadResult,
+  UnreadableFramesError,
+} from "../../../storage/mod.ts";
 import { getU32, isObjectStoreError, sleep } from "../../../world/mod.ts";
 import { errorCodeOf } from "../../common/mod.ts";
 import { BoundedLog, logNameOf } from "../../replication/mod.ts";
@@ -19,9 +23,9 @@ import {
 import { reportConflict } from "./claims.ts";
 import { readBlocks, readTailIndex } from "./data_object.ts";
 import {
+  chunkObjectName,
   parseSegmentObjectName,
   parseTailName,
-  chunkObjectName,
   segmentObjectName,
   sharedTailName,
 } from "./names.ts";

@@ -144,7 +144,9 @@ export class Uploads {
   isLost({ segment, tried }: Upload): boolean {
     const { declaredLost, nodes } = this.#context.metadata.state;
     return segment.count !== null &&
-      segment.replicas.every((node) => tried.get(node) || declaredLost.has(node) || !nodes.has(node));
+      segment.replicas.every((node) =>
+        tried.get(node) || declaredLost.has(node) || !nodes.has(node)
+      );
   }
 
   /** Resolves when each one is done, or all its holders were asked. @throws as `Claims.claim()` does. */

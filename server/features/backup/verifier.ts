@@ -128,7 +128,8 @@ export class Verifier {
     const { clock, folder, logger } = this.#context, beganMs = clock.nowMs();
     let findings = await this.#inspector.inspect(point);
     if (corruptionText(findings, folder) !== null) findings = await this.#inspector.inspect(point);
-    const damage = corruptionText(findings, folder), missing = findings.missing.slice(0, MISSING_MAX);
+    const damage = corruptionText(findings, folder),
+      missing = findings.missing.slice(0, MISSING_MAX);
     const before = historyOf(this.#context);
     if (missing.some((name) => !before.missing.includes(name))) {
       logger.log("error", "the bucket has lost objects that no node has", { first: missing[0] });
@@ -146,7 +147,10 @@ export class Verifier {
     if (missing.length === 0) this.verifiedMs = beganMs;
   }
 
-  async #reportCorruptObjects(damage: string, missing = historyOf(this.#context).missing): Promise<void> {
+  async #reportCorruptObjects(
+    damage: string,
+    missing = historyOf(this.#context).missing,
+  ): Promise<void> {
     const { logger, machine } = this.#context, known = historyOf(this.#context).damage;
     this.#indexMin = machine.index;
     if (known === null) {
@@ -158,7 +162,12 @@ export class Verifier {
   async #record(damage: string | null, missing: readonly string[]): Promise<void> {
     const known = historyOf(this.#context), { suffix } = known;
     if (known.damage === damage && known.missing.join() === missing.join()) return;
-    const command = { kind: "reportBackupCorruption" as const, suffix, damage, missing: [...missing] };
+    const command = {
+      kind: "reportBackupCorruption" as const,
+      suffix,
+      damage,
+      missing: [...missing],
+    };
     await this.#context.metadata.propose(command);
   }
 
@@ -204,7 +213,10 @@ export class Verifier {
 }
 
 /** Describes the damage to data that the disks still have; `null`: there is none. */
-function corruptionText({ gaps, objects, replaced, stored }: Findings, folder: string): string | null {
+function corruptionText(
+  { gaps, objects, replaced, stored }: Findings,
+  folder: string,
+): string | null {
   if (replaced.length > 0) {
     return `${replaced[0]} was replaced, and is uploaded again when you delete it`;
   }

@@ -21,7 +21,7 @@ import {
   RecordBatchError,
 } from "../../records/record_batch.ts";
 import { BatchReader } from "../../records/records.ts";
-import { plainBatch, filterBatch, type FilteredBatch } from "../../records/filtered_batch.ts";
+import { filterBatch, type FilteredBatch, plainBatch } from "../../records/filtered_batch.ts";
 import { KeyMap } from "./key_map.ts";
 
 /** No further batch is added to so many bytes of a new log. A batch may be longer when it is packed anew. */

@@ -7,10 +7,10 @@ import {
   BatchWriter,
   CODECS,
   decodeBatchHeader,
+  encodeValues,
   maxTimestampOf,
   type Message,
   messagesOf,
-  encodeValues,
   recordCountOf,
 } from "../../records/mod.ts";
 import { addGap, Cleaner, EMPTY_LOG } from "./cleaner.ts";
@@ -161,6 +161,10 @@ Deno.test("Cleaner ends its first pass after the batch that fills the memory for
 Deno.test("encodeValues() doesn't count the offsets of a batch that compaction has thinned", () => {
   const rows = [null, "a", null, "a"].map((key, i) => ({ key, value: `${i}` }));
   const records = { bytes: compacted(logOf([keyedBatch(rows)])), firstOffset: FIRST };
-  const { count, firstOffset } = encodeValues(records, { offset: FIRST + 1, count: 9, maxBytes: 99 });
+  const { count, firstOffset } = encodeValues(records, {
+    offset: FIRST + 1,
+    count: 9,
+    maxBytes: 99,
+  });
   assert.deepEqual([firstOffset, count], [FIRST + 2, 2]);
 });

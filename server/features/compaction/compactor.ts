@@ -17,10 +17,10 @@ import {
 import type { StoredRecords } from "../../records/mod.ts";
 import {
   copiesNeeded,
-  logStartOffsetOf,
   isBackedUp,
   isCompacted,
   isInternal,
+  logStartOffsetOf,
   type PartitionInfo,
   type StoredObject,
 } from "../../metadata/mod.ts";
@@ -362,7 +362,10 @@ export class Compactor {
   ): Promise<StoredRecords> {
     const { routes } = this.#parts;
     this.#stop.signal.throwIfAborted();
-    const from = Math.max(offset, logStartOffsetOf(routes.partitionNow(partition.name) ?? partition));
+    const from = Math.max(
+      offset,
+      logStartOffsetOf(routes.partitionNow(partition.name) ?? partition),
+    );
     if (from >= end) return gapOf(offset, end);
     this.#releaseRead();
     const startMs = await this.#untilNextRead();

@@ -19,7 +19,11 @@ function partitionWith(
 
 Deno.test("planOf() ends before what is undecided, too young, or the last before an open transaction", () => {
   const ends = (lastStableOffset: number, settings: SettingValues = {}) => {
-    const plan = planOf(partitionWith(settings), { lastStableOffset, highWatermark: 41, wallMs: 5000 });
+    const plan = planOf(partitionWith(settings), {
+      lastStableOffset,
+      highWatermark: 41,
+      wallMs: 5000,
+    });
     return [plan.readBefore, plan.cleanBefore, plan.isHeldBack];
   };
   assert.deepEqual(ends(41), [40, 40, false]);
@@ -31,7 +35,8 @@ Deno.test("planOf() ends before what is undecided, too young, or the last before
 
 Deno.test("planOf() is due by the ratio, by the longest lag, and for old tombstones", () => {
   const isDue = (settings: SettingValues, known: Partial<CompactionInfo>, lastStableOffset = 41) =>
-    planOf(partitionWith(settings, known), { lastStableOffset, highWatermark: 41, wallMs: 5000 }).isDue;
+    planOf(partitionWith(settings, known), { lastStableOffset, highWatermark: 41, wallMs: 5000 })
+      .isDue;
   assert.ok(isDue({}, { cleanedBefore: 20 }));
   assert.ok(!isDue({}, { cleanedBefore: 30 }));
   assert.ok(!isDue({ "min.cleanable.dirty.ratio": "0" }, { cleanedBefore: 40 }));

@@ -161,7 +161,9 @@ export class ClassicGroup implements Group {
         ...member,
         protocols: [protocol],
         assignment: Uint8Array.fromBase64(assignment),
-        ...{ joining: null, syncing: null, isAwaited: false },
+        joining: null,
+        syncing: null,
+        isAwaited: false,
         expiresMs: nowMs + member.sessionTimeoutMs,
       });
     }
@@ -610,10 +612,17 @@ function memberFrom(
 ): Member {
   const { clientHost, clientId, instanceId, rebalanceTimeoutMs, sessionTimeoutMs } = request;
   return {
-    ...{ id, instanceId, clientId, clientHost, sessionTimeoutMs, rebalanceTimeoutMs },
+    id,
+    instanceId,
+    clientId,
+    clientHost,
+    sessionTimeoutMs,
+    rebalanceTimeoutMs,
     protocols: copied(request.protocols),
     assignment: NOTHING,
-    ...{ joining: null, syncing: null, isAwaited: false },
+    joining: null,
+    syncing: null,
+    isAwaited: false,
     expiresMs: nowMs + sessionTimeoutMs,
   };
 }

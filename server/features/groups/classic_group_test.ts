@@ -325,9 +325,15 @@ Deno.test("ClassicGroup gives new members an id first, and waits for them to use
     try {
       scene.group.join(
         {
-          ...{ memberId: "", instanceId: null, clientId, clientHost: "", protocolType: "consumer" },
-          ...{ sessionTimeoutMs: SESSION_MS, rebalanceTimeoutMs: REBALANCE_MS },
-          ...{ canRepeat: true, canSkipAssignment: false },
+          memberId: "",
+          instanceId: null,
+          clientId,
+          clientHost: "",
+          protocolType: "consumer",
+          sessionTimeoutMs: SESSION_MS,
+          rebalanceTimeoutMs: REBALANCE_MS,
+          canRepeat: true,
+          canSkipAssignment: false,
           protocols: [{ name: "range", metadata: bytesOf("") }],
         },
         () => assert.fail("it isn't a member yet"),

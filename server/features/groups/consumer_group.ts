@@ -198,11 +198,14 @@ export class ConsumerGroup implements Group {
       group.#put({
         ...saved,
         subscription: { topics, pattern },
-        ...{ isVisible: null, topics: [] },
+        isVisible: null,
+        topics: [],
         partitions: new Map(partitions),
         target: new Set(partitions.map(([id]) => id)),
-        ...{ isWaiting: false, told: null },
-        ...{ expiresMs: nowMs + group.#sessionMs, revokeByMs: Infinity },
+        isWaiting: false,
+        told: null,
+        expiresMs: nowMs + group.#sessionMs,
+        revokeByMs: Infinity,
       });
       if (pattern !== "") group.#patterns.add(pattern);
     }
@@ -630,17 +633,22 @@ export class ConsumerGroup implements Group {
 function memberFrom(request: ConsumerHeartbeat): Member {
   const { clientHost, clientId, instanceId, memberId: id, rebalanceTimeoutMs } = request;
   return {
-    ...{ id, instanceId, clientId, clientHost, rebalanceTimeoutMs: rebalanceTimeoutMs ?? 0 },
+    id,
+    instanceId,
+    clientId,
+    clientHost,
+    rebalanceTimeoutMs: rebalanceTimeoutMs ?? 0,
     subscription: { topics: [], pattern: "" },
-    ...{
-      isVisible: null,
-      topics: [],
-      assignor: "",
-      epoch: JOINS,
-      partitions: new Map(),
-      target: new Set(),
-    },
-    ...{ isWaiting: false, told: null, expiresMs: Infinity, revokeByMs: Infinity },
+    isVisible: null,
+    topics: [],
+    assignor: "",
+    epoch: JOINS,
+    partitions: new Map(),
+    target: new Set(),
+    isWaiting: false,
+    told: null,
+    expiresMs: Infinity,
+    revokeByMs: Infinity,
   };
 }
 

@@ -106,10 +106,16 @@ class Scene {
       if (result.partitions !== null) client.owned = [...result.partitions];
     };
     const request = {
-      ...{ memberId, epoch, owned, instanceId: null, clientId: who, clientHost: "h" },
+      memberId,
+      epoch,
+      owned,
+      instanceId: null,
+      clientId: who,
+      clientHost: "h",
       rebalanceTimeoutMs: isJoining ? REBALANCE_MS : null,
       topics: isJoining ? ["logs"] : null,
-      ...{ pattern: null, assignor: null },
+      pattern: null,
+      assignor: null,
       ...fields,
     };
     try {

@@ -9,13 +9,13 @@ import type { Clock, Logger, Random, Timer } from "../../../world/mod.ts";
 import { NotLeaderError } from "../../common/mod.ts";
 import { SegmentOwner } from "./coordination/mod.ts";
 import {
+  APPEND_BATCH_MESSAGES,
   type CommittedGroupOffset,
   type Cursors,
-  INTERNAL_OFFSETS_TOPIC,
-  OffsetWriter,
-  APPEND_BATCH_MESSAGES,
   GROUP_ITSELF,
+  INTERNAL_OFFSETS_TOPIC,
   type Move,
+  OffsetWriter,
   PREPAID,
 } from "./offsets/mod.ts";
 import { type MetadataState, openSegmentOf, topicOfPartition } from "../../metadata/mod.ts";
@@ -56,7 +56,7 @@ import { errorOf, GroupError, noGroup } from "./group_error.ts";
 import { findUnused, type Forgetting, GROUP_BYTES, GroupShares } from "./group_shares.ts";
 import { type MembersReport, membersReport, membersText, sentReport } from "./member_report.ts";
 import { FORGOTTEN, movesOf, type OffsetToCommit } from "./offset_commits.ts";
-import { type ShareHeartbeatResult, ShareGroup, type ShareHeartbeat } from "./share_group.ts";
+import { ShareGroup, type ShareHeartbeat, type ShareHeartbeatResult } from "./share_group.ts";
 import { SkippedRecords } from "./skipped_records.ts";
 import { TopicCatalog, type TopicSource } from "./topic_catalog.ts";
 
@@ -171,7 +171,9 @@ export class GroupCoordinator {
     if (assumed !== null) return assumed;
     if (routes.partitionNow(INTERNAL_OFFSETS_TOPIC) === undefined) await register();
     await awaitSuccessor?.(INTERNAL_OFFSETS_TOPIC);
-    const { isSealing, leader } = openSegmentOf(await routes.mustFindPartition(INTERNAL_OFFSETS_TOPIC));
+    const { isSealing, leader } = openSegmentOf(
+      await routes.mustFindPartition(INTERNAL_OFFSETS_TOPIC),
+    );
     if (!isSealing && isLive(leader)) return leader;
     throw new GroupError("unavailable", `node ${leader} coordinated groups, and doesn't answer`);
   }
@@ -205,7 +207,11 @@ export class GroupCoordinator {
   }
 
   /** See {@link ShareGroup.heartbeat}. */
-  shareHeartbeat(groupId: string, beat: ShareHeartbeat, caller: string = ""): Promise<ShareHeartbeatResult> {
+  shareHeartbeat(
+    groupId: string,
+    beat: ShareHeartbeat,
+    caller: string = "",
+  ): Promise<ShareHeartbeatResult> {
     mustBeNames(groupId, [beat.memberId, beat.clientId, ...beat.topics ?? []]);
     return this.#ask<"share", ShareHeartbeatResult>(
       { groupId, kind: "share", caller, mayMake: beat.epoch === JOINS },
@@ -519,7 +525,11 @@ export class GroupCoordinator {
     const left = table.partitions.values()
       .filter(({ topicEpoch, name }) => routes.isDeleted({ partition: name, topicEpoch }))
       .flatMap((partition) =>
-        table.committedOffsetsOf(partition).keys().map((cursor) => ({ partition, cursor, ...FORGOTTEN }))
+        table.committedOffsetsOf(partition).keys().map((cursor) => ({
+          partition,
+          cursor,
+          ...FORGOTTEN,
+        }))
       );
     await this.writer.appendEach(left, (append, move) => append.move(move));
   }

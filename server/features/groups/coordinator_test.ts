@@ -14,9 +14,9 @@ import {
 import type { KeyedMessages } from "../../records/mod.ts";
 import {
   type Cursors,
+  decodeEntry,
   INTERNAL_OFFSETS_TOPIC,
   OffsetTable,
-  decodeEntry,
   POSITION_BYTES,
 } from "./offsets/mod.ts";
 import {
@@ -35,9 +35,15 @@ import { GROUP_BYTES } from "./group_shares.ts";
 
 const DAY_MS = 24 * 3600 * 1000;
 const JOIN: JoinRequest = {
-  ...{ memberId: "", instanceId: null, clientId: "c", clientHost: "h", protocolType: "consumer" },
-  ...{ sessionTimeoutMs: 10_000, rebalanceTimeoutMs: 10_000 },
-  ...{ canRepeat: false, canSkipAssignment: false },
+  memberId: "",
+  instanceId: null,
+  clientId: "c",
+  clientHost: "h",
+  protocolType: "consumer",
+  sessionTimeoutMs: 10_000,
+  rebalanceTimeoutMs: 10_000,
+  canRepeat: false,
+  canSkipAssignment: false,
   protocols: [{ name: "range", metadata: new Uint8Array(0) }],
 };
 
@@ -126,20 +132,24 @@ class Pair {
       },
     });
     const coordinator: GroupCoordinator = new GroupCoordinator({
-      ...{ routes, cursors, clock: this.clock, random: new SeededRandom(`${nodeId}`) },
+      routes,
+      cursors,
+      clock: this.clock,
+      random: new SeededRandom(`${nodeId}`),
       logger: silentLogger,
       storageQuotas: noStorageQuotas(this.clock),
-      ...{
-        initialDelayMs: () => 0,
-        isLive: () => true,
-        assumedCoordinator: () => null,
-        register: () => Promise.resolve(),
-        passOn: (group, moves, owner) => calls.commitGroupOffsets(group, moves, owner),
-      },
+      initialDelayMs: () => 0,
+      isLive: () => true,
+      assumedCoordinator: () => null,
+      register: () => Promise.resolve(),
+      passOn: (group, moves, owner) => calls.commitGroupOffsets(group, moves, owner),
       metadata: this.metadata,
     });
     const calls: GroupCalls = new GroupCalls({
-      ...{ clock: this.clock, coordinator: () => coordinator, cursors, routes },
+      clock: this.clock,
+      coordinator: () => coordinator,
+      cursors,
+      routes,
       register: () => Promise.resolve(),
       offsets: () => Promise.resolve({ first: 0, next: 10 }),
     });
@@ -269,7 +279,9 @@ Deno.test("GroupCoordinator forgets a large group in several appends", async () 
   const pair = new Pair();
   const [{ coordinator, table }] = pair.nodes as [Pair["nodes"][number]];
   const moves = Array.from({ length: 2500 }, (_, i) => ({
-    ...{ cursor: "g", partition: { topicEpoch: 1, name: `t/${i + 1}` }, offset: 1 },
+    cursor: "g",
+    partition: { topicEpoch: 1, name: `t/${i + 1}` },
+    offset: 1,
     note: { leaderEpoch: -1, metadata: "", committedMs: pair.clock.wallMs() },
   }));
   for (const forget of [() => coordinator.delete(null, "g"), () => coordinator.expire()]) {
@@ -457,7 +469,10 @@ Deno.test("GroupCoordinator refuses only the offset that no partition can have",
   const pair = new Pair();
   const [{ coordinator }] = pair.nodes as [Pair["nodes"][number]];
   const offsets = [2 ** 60, 7].map((offset) => ({
-    ...{ partition: "t", offset, leaderEpoch: 3, metadata: "" },
+    partition: "t",
+    offset,
+    leaderEpoch: 3,
+    metadata: "",
   }));
   const errors = await pair.clock.settle(coordinator.commit("g", NOBODY, offsets));
   assert.ok(errors[0] instanceof OffsetOutOfRangeError);
@@ -570,7 +585,10 @@ Deno.test("GroupCalls asks the coordinator on another node, and tells why a grou
   assert.deepEqual(described!.members.map(({ id }) => id), ["m"]);
   assert.deepEqual((await pair.clock.settle(calls.members(null))).map(({ group }) => group), ["g"]);
   await assert.rejects(pair.clock.settle(calls.delete("g")), refused("notEmpty"));
-  await assert.rejects(pair.clock.settle(calls.commitGroupOffsets("g", [], "")), refused("unknownMember"));
+  await assert.rejects(
+    pair.clock.settle(calls.commitGroupOffsets("g", [], "")),
+    refused("unknownMember"),
+  );
   await beat(-1);
   await pair.clock.settle(calls.delete("g"));
   await assert.rejects(pair.clock.settle(calls.delete("g")), refused("unknownGroup"));

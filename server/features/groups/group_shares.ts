@@ -12,11 +12,11 @@
 import { type Clock, type Logger, LogLimiter } from "../../../world/mod.ts";
 import {
   bytesOf,
-  type StoredOffset,
   type Cursors,
-  type OffsetTable,
   GROUP_ITSELF,
   type Move,
+  type OffsetTable,
+  type StoredOffset,
 } from "./offsets/mod.ts";
 import { ANONYMOUS, type MetadataState } from "../../metadata/mod.ts";
 import type { HeldRequest } from "./classic_group.ts";

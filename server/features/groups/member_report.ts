@@ -36,9 +36,14 @@ export function membersReport(
   { kind, members, state }: DescribedGroup,
 ): MembersReport {
   return {
-    ...{ group, kind, state },
+    group,
+    kind,
+    state,
     members: members.map(({ clientHost, clientId, id, partitions }) => ({
-      ...{ id, client: clientId, host: clientHost, partitions },
+      id,
+      client: clientId,
+      host: clientHost,
+      partitions,
     })),
   };
 }

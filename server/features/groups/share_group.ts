@@ -135,8 +135,16 @@ export class ShareGroup implements Group {
       throw new GroupError("full", `${this.id} has ${MEMBERS_MAX} members, which is the limit`);
     }
     const member: Member = {
-      ...{ id, instanceId: null, clientId, clientHost, rebalanceTimeoutMs: 0 },
-      ...{ topics, epoch: 0, previousEpoch: 0, told: null, deadlineMs: Infinity },
+      id,
+      instanceId: null,
+      clientId,
+      clientHost,
+      rebalanceTimeoutMs: 0,
+      topics,
+      epoch: 0,
+      previousEpoch: 0,
+      told: null,
+      deadlineMs: Infinity,
     };
     this.#resize(bytesOf(member));
     this.#members.add(member);

@@ -9,7 +9,11 @@ function setUp() {
   const group = new ShareGroup({ groupId: "g", onResize: () => {}, topics });
   const beat = (memberId: string, epoch: number, nowMs = 0) =>
     group.heartbeat({
-      ...{ memberId, epoch, clientId: "", clientHost: "", sessionMs: SESSION_MS },
+      memberId,
+      epoch,
+      clientId: "",
+      clientHost: "",
+      sessionMs: SESSION_MS,
       topics: epoch === 0 ? ["t", "missing"] : null,
     }, nowMs);
   const shares = () => group.describe().members.map(({ partitions }) => partitions[0]![1]);

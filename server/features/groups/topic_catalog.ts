@@ -10,7 +10,12 @@
 
 import { RE2JS } from "re2js";
 import type { Clock } from "../../../world/mod.ts";
-import { isInternal, type PartitionInfo, partitionName, type TopicInfo } from "../../metadata/mod.ts";
+import {
+  isInternal,
+  type PartitionInfo,
+  partitionName,
+  type TopicInfo,
+} from "../../metadata/mod.ts";
 import { Shares } from "../../quotas/mod.ts";
 import type { Metrics } from "../../metrics/mod.ts";
 import {
@@ -165,8 +170,12 @@ export class TopicCatalog implements GroupTopics {
       );
     }
     const pattern = {
-      ...{ regex: compilePattern(text), owner, matching: null, lastNumber: 0 },
-      ...{ version: -1, usedMs: this.#clock.nowMs() },
+      regex: compilePattern(text),
+      owner,
+      matching: null,
+      lastNumber: 0,
+      version: -1,
+      usedMs: this.#clock.nowMs(),
     };
     this.#patterns.set(text, pattern);
     shares.add(owner, 1);

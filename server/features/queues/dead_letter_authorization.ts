@@ -6,8 +6,8 @@
 
 import { type Operation, RejectedError } from "../../common/mod.ts";
 import {
-  defaultDeadLetterTopicOf,
   DEAD_LETTER_TOPIC_SETTING,
+  defaultDeadLetterTopicOf,
   type Metadata,
   type QueueInfo,
 } from "../../metadata/mod.ts";
@@ -17,7 +17,9 @@ import { GROUP_SETTINGS, type QueueSettings } from "./queue_settings.ts";
 export interface DeadLetterAuthorizationParts {
   readonly metadata: Pick<Metadata, "state">;
   /** A user that doesn't exist has no rights. */
-  readonly grantedAclsOf: (user: string) => { may(what: Operation, on: "topic", name: string): boolean };
+  readonly grantedAclsOf: (
+    user: string,
+  ) => { may(what: Operation, on: "topic", name: string): boolean };
 }
 
 /**

@@ -18,8 +18,8 @@ import {
 import { BatchWriter, type Message, RecordBatchError } from "../../records/mod.ts";
 import {
   defaultDeadLetterTopicOf,
-  logStartOffsetOf,
   isBackedUp,
+  logStartOffsetOf,
   NOT_BACKED_UP,
   type PartitionInfo,
   partitionName,
@@ -31,7 +31,10 @@ import {
 import type { Routes } from "../../partitions/mod.ts";
 import type { StorageQuotas } from "../../quotas/mod.ts";
 import { type DeadLetterReads, withDeadLetterMemory } from "./dead_letter_reads.ts";
-import { type DeadLetterAuthorizationParts, mustAuthorizeDeadLetters } from "./dead_letter_authorization.ts";
+import {
+  type DeadLetterAuthorizationParts,
+  mustAuthorizeDeadLetters,
+} from "./dead_letter_authorization.ts";
 import { GROUP_SETTINGS, type QueueSettings } from "./queue_settings.ts";
 import type { Run } from "./queue_types.ts";
 import { DELIVER_AFTER, ONLY_FOR, SERVER_EPOCH } from "./control_headers.ts";
@@ -252,8 +255,13 @@ function deadLetterOf(
   copied: Message | null,
 ): Uint8Array {
   const own = Object.entries({
-    ...{ topic: queue.topic, partition: index, offset, group: queue.name },
-    ...{ "delivery.count": run.attempts, message: run.cause, "queue.id": queue.id },
+    topic: queue.topic,
+    partition: index,
+    offset,
+    group: queue.name,
+    "delivery.count": run.attempts,
+    message: run.cause,
+    "queue.id": queue.id,
     ...isOmitted && { omitted: OMITTED },
   }).map(([name, value]) => ({ name: HEADER + name, value: ENCODER.encode(`${value}`) }));
   const { headers = [], key = null, value = null } = copied ?? {};
@@ -313,20 +321,22 @@ export async function findDeadLetters(
 ): Promise<{ letters: FoundDeadLetter[]; end: number }> {
   const offsets = Array.from({ length: count }, (_, at) => offset + at);
   const { end, messages } = await reads.read(topic, offsets);
-  const letters = messages.flatMap(({ headers, key, offset: deadLetterOffset, timestampMs, value }) => {
-    const textOf = (name: string) => {
-      const value = headers.find((header) => header.name === HEADER + name)?.value;
-      return value ? DECODER.decode(value.subarray(0, HEADER_BYTES_MAX)) : "";
-    };
-    const numberOf = (name: string) =>
-      /^\d{1,15}$/.test(textOf(name)) ? Number(textOf(name)) : null;
-    const offset = numberOf("offset"), partition = numberOf("partition");
-    const isOwn = numberOf("queue.id") === queue.id && partition === (index ?? partition);
-    if (!isOwn || offset === null || partition === null) return [];
-    const copied = headers.filter(({ name }) => !name.startsWith(HEADER));
-    const copy = key || value || copied.length > 0 ? { key, value, headers: copied } : null;
-    const attempts = numberOf("delivery.count") ?? 0, reason = textOf("message");
-    return [{ deadLetterOffset, partition, offset, attempts, reason, timestampMs, copy }];
-  });
+  const letters = messages.flatMap(
+    ({ headers, key, offset: deadLetterOffset, timestampMs, value }) => {
+      const textOf = (name: string) => {
+        const value = headers.find((header) => header.name === HEADER + name)?.value;
+        return value ? DECODER.decode(value.subarray(0, HEADER_BYTES_MAX)) : "";
+      };
+      const numberOf = (name: string) =>
+        /^\d{1,15}$/.test(textOf(name)) ? Number(textOf(name)) : null;
+      const offset = numberOf("offset"), partition = numberOf("partition");
+      const isOwn = numberOf("queue.id") === queue.id && partition === (index ?? partition);
+      if (!isOwn || offset === null || partition === null) return [];
+      const copied = headers.filter(({ name }) => !name.startsWith(HEADER));
+      const copy = key || value || copied.length > 0 ? { key, value, headers: copied } : null;
+      const attempts = numberOf("delivery.count") ?? 0, reason = textOf("message");
+      return [{ deadLetterOffset, partition, offset, attempts, reason, timestampMs, copy }];
+    },
+  );
   return { letters, end };
 }

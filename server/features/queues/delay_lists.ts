@@ -18,7 +18,7 @@
 import type { ListBounds } from "../../common/mod.ts";
 import { compareKeys, type PartReader, PartsWriter } from "./delay_list_part.ts";
 import type { QueueState } from "./queue_state.ts";
-import type { ListKey, CurrentTime, StoredList } from "./queue_types.ts";
+import type { CurrentTime, ListKey, StoredList } from "./queue_types.ts";
 
 /** Delayed messages in the lists of one queue and partition. At this bound they stay among the runs. */
 export const DELAYED_MAX = 16_000_000;
@@ -74,8 +74,15 @@ export class QueueLists {
     writer.endPart();
     const { head, lastMs, lowestOffset, parts } = writer;
     this.#state.stored.lists.push({
-      ...{ segment: 0, position: 0, parts: parts.length, part: 0, unsaved: parts },
-      ...{ left, head: head!, lastMs, lowestOffset },
+      segment: 0,
+      position: 0,
+      parts: parts.length,
+      part: 0,
+      unsaved: parts,
+      left,
+      head: head!,
+      lastMs,
+      lowestOffset,
     });
   }
 

@@ -25,7 +25,7 @@ import { partitionName } from "../../metadata/mod.ts";
 import type { Routes } from "../../partitions/mod.ts";
 import { binary, defineService, type Endpoints, rpc, serve } from "../../rpc/mod.ts";
 import type { LeaderQueues } from "./leader_queues.ts";
-import type { TakeHere, LocallyAcquired, AcquiredMessages } from "./queue_messages.ts";
+import type { AcquiredMessages, LocallyAcquired, TakeHere } from "./queue_messages.ts";
 import type { AcquiredSpan } from "./queue_state.ts";
 
 /** Maximum number of takes of one node that a leader remembers, and of cancellations that wait for one leader. */

@@ -21,11 +21,11 @@ import { DelayListReader } from "./delay_list_reader.ts";
 import type { PartitionQueues } from "./partition_queues.ts";
 import { pendingMessages } from "./pending_messages.ts";
 import type {
+  AcquiredMessages,
   PartitionQueueReport,
+  PendingMessage,
   RedriveOutcome,
   RedriveResult,
-  AcquiredMessages,
-  PendingMessage,
   Wanted,
 } from "./queue_messages.ts";
 import {
@@ -479,7 +479,10 @@ export class LeaderQueue {
     const partition = this.#partition, state = this.#state;
     const dying = state.stored.runs.filter(({ cause }) => cause !== null);
     if (dying.length === 0) return null;
-    const payers = Map.groupBy(dying, ({ dateMs }) => this.#deadLetterQuotaOwners.get(dateMs) ?? this.payer);
+    const payers = Map.groupBy(
+      dying,
+      ({ dateMs }) => this.#deadLetterQuotaOwners.get(dateMs) ?? this.payer,
+    );
     // ⛔ The date of the death comes first. With another one, the next leader's letter wouldn't count as a repetition.
     if (!dying.every((run) => this.#committedArchiving.has(run))) await partition.commit();
     this.#committedArchiving = new Set(dying);
@@ -519,7 +522,11 @@ export class LeaderQueue {
 
   /** The same for the letter at this offset of the dead-letter topic. */
   redriveSingle(
-    { deadLetterOffset, mayAppend, topic }: { mayAppend: boolean; topic: string; deadLetterOffset: number },
+    { deadLetterOffset, mayAppend, topic }: {
+      mayAppend: boolean;
+      topic: string;
+      deadLetterOffset: number;
+    },
   ): Promise<RedriveOutcome> {
     return this.#redrive(mayAppend, (redrive) => redrive.one(topic, deadLetterOffset));
   }
@@ -549,9 +556,16 @@ export class LeaderQueue {
     }
     const oldest = runs.find((run) => isDue(run, at))?.first ?? next;
     return {
-      ...{ id: this.#info.id, partition: partition.index, start: state.start, end },
+      id: this.#info.id,
+      partition: partition.index,
+      start: state.start,
+      end,
       waiting: due + inLists.due + this.#gaps.jobsIn({ first: next, end }),
-      ...{ delayed: delayed + inLists.delayed, ...counts, retried, dead, lost },
+      delayed: delayed + inLists.delayed,
+      ...counts,
+      retried,
+      dead,
+      lost,
       deadLetters: pendingCountOf(letters),
       letters,
       isFull: state.untaken >= WAITING_MAX && !this.#lists.wantsList(at),

@@ -29,11 +29,11 @@ import { ScanLimiter } from "./gap_scanner.ts";
 import type { LeaderQueue } from "./leader_queue.ts";
 import { PartitionQueues, type QueueParts } from "./partition_queues.ts";
 import type {
+  AcquiredMessages,
+  LocallyAcquired,
   PartitionQueueReport,
   QueueTarget,
   TakeHere,
-  LocallyAcquired,
-  AcquiredMessages,
 } from "./queue_messages.ts";
 import { QueueReads } from "./queue_reads.ts";
 import { emptyReport } from "./queue_reports.ts";

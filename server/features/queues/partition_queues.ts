@@ -110,11 +110,13 @@ export class PartitionQueues {
     const { metadata: { state }, routes } = this.parts;
     const partition = state.partitions.get(this.name);
     const open = partition?.topicEpoch === this.#topicEpoch ? openSegmentOf(partition) : null;
-    const isOwnedLocally = open?.leader === routes.nodeId && open.leaderNodeEpoch === this.#nodeEpoch;
+    const isOwnedLocally = open?.leader === routes.nodeId &&
+      open.leaderNodeEpoch === this.#nodeEpoch;
     const isNext = isOwnedLocally && open.number === this.#segment + 1;
     if (isNext && !segmentOf(partition!, this.#segment)?.mayHaveLost) this.#segment++;
     if (
-      !isOwnedLocally || open.number !== this.#segment || state.queues.of(partition!.topic.name).size === 0
+      !isOwnedLocally || open.number !== this.#segment ||
+      state.queues.of(partition!.topic.name).size === 0
     ) {
       this.end();
       return false;
@@ -155,7 +157,11 @@ export class PartitionQueues {
 
   now(): CurrentTime {
     const { clock, dates } = this.parts;
-    return { nowMs: clock.nowMs(), dateMs: dates().earliestMs, clockUncertaintyMs: this.#clockUncertaintyMs };
+    return {
+      nowMs: clock.nowMs(),
+      dateMs: dates().earliestMs,
+      clockUncertaintyMs: this.#clockUncertaintyMs,
+    };
   }
 
   /** How far this node's date is from that of most nodes, milliseconds. */
@@ -178,7 +184,10 @@ export class PartitionQueues {
   mustFindEndOffsets({ isUncommitted = false } = {}): { first: number; end: number } {
     const { highWatermark, readableEndOffset, lastStableOffset } = this.mustLead();
     const first = logStartOffsetOf(this.parts.routes.partitionNow(this.name)!);
-    return { first, end: Math.min(readableEndOffset, isUncommitted ? highWatermark : lastStableOffset) };
+    return {
+      first,
+      end: Math.min(readableEndOffset, isUncommitted ? highWatermark : lastStableOffset),
+    };
   }
 
   /** As metadata has it now. Call it while {@link mustLead} holds. */

@@ -60,7 +60,9 @@ export async function listPendingDeadLetters(
     for (const letter of found.letters) {
       const known = byPartition.get(letter.partition);
       if (known === undefined || !isPending(known, letter.deadLetterOffset)) continue;
-      if (letters.length === PAGE_DEAD_LETTERS_MAX) return { topic, letters, next: letter.deadLetterOffset };
+      if (letters.length === PAGE_DEAD_LETTERS_MAX) {
+        return { topic, letters, next: letter.deadLetterOffset };
+      }
       letters.push(letter);
     }
     offset = found.end;

@@ -25,11 +25,14 @@ export class PendingMessageMemory {
   constructor(bytesMax: number) {
     this.gaps = new SpanMemory(SPANS_FRACTION * bytesMax);
     this.endedLeases = new SpanMemory(SPANS_FRACTION * bytesMax);
-    this.#shares = new Shares(Math.floor((1 - 2 * SPANS_FRACTION) * bytesMax / PENDING_MESSAGE_BYTES));
+    this.#shares = new Shares(
+      Math.floor((1 - 2 * SPANS_FRACTION) * bytesMax / PENDING_MESSAGE_BYTES),
+    );
   }
 
   get usedBytes(): number {
-    return this.#shares.total * PENDING_MESSAGE_BYTES + this.gaps.usedBytes + this.endedLeases.usedBytes;
+    return this.#shares.total * PENDING_MESSAGE_BYTES + this.gaps.usedBytes +
+      this.endedLeases.usedBytes;
   }
 
   /** The owner's queues have this many more jobs in memory; fewer, if it is negative. */

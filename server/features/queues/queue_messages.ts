@@ -6,7 +6,7 @@
 
 import type { StoredRecords } from "../../records/mod.ts";
 import type { Delivery } from "./delivery.ts";
-import type { Letters, AcquiredSpan } from "./queue_state.ts";
+import type { AcquiredSpan, Letters } from "./queue_state.ts";
 import type { Lease } from "./queue_types.ts";
 
 /** What a worker asks for. */

@@ -10,12 +10,12 @@ import { READ_BYTES_MAX } from "../../common/mod.ts";
 import {
   type BatchReader,
   decodeBatchHeader,
+  type DecompressionBudget,
+  filterBatch,
   type Message,
   MessageReader,
   RecordBatchError,
   type StoredRecords,
-  filterBatch,
-  type DecompressionBudget,
 } from "../../records/mod.ts";
 import { BUFFER_BYTES, fetchPastHoles, type RangeKind, type Routes } from "../../partitions/mod.ts";
 import type { Wanted } from "./queue_messages.ts";
@@ -57,7 +57,10 @@ export interface ReadSpan extends Span, StoredRecords {
    * Hands over the records of a span except the last one, which the next worker may need too. They may be changed, and are
    * valid until the function that `onBorrowed` gets is called. `undefined`: copy them.
    */
-  readonly lend: (span: Span, onBorrowed: (release: () => void) => void) => BorrowedRecords | undefined;
+  readonly lend: (
+    span: Span,
+    onBorrowed: (release: () => void) => void,
+  ) => BorrowedRecords | undefined;
   /** The bytes are invalid after this. */
   readonly release: () => void;
 }
@@ -196,7 +199,9 @@ export class QueueReads {
 
   /** Takes the queue's rest out, from the record with the first wanted offset on. `null`: it doesn't have that. */
   #remainderAt(queue: object, { first: offset, isUncommitted }: RequestedSpan): Rest | null {
-    const { cache } = this.#routes, cached = cache.find(QUEUE_REMAINDERS, queue), rest = cached?.value;
+    const { cache } = this.#routes,
+      cached = cache.find(QUEUE_REMAINDERS, queue),
+      rest = cached?.value;
     if (!cached || rest?.isUncommitted !== isUncommitted || offset < rest.firstOffset) return null;
     const reader = new RecordReader(rest.bytes);
     const isFresh = this.#clock.nowMs() - rest.readMs < REMAINDER_AGE_MS_MAX;

@@ -37,7 +37,10 @@ export function queueReport(
   }
   const oldestMs = partitions.reduce((ms, each) => Math.min(ms, each.oldestMs ?? ms), Infinity);
   return {
-    ...{ queue: name, topic, isShareGroup, partitions },
+    queue: name,
+    topic,
+    isShareGroup,
+    partitions,
     unavailable: Math.max(0, count - partitions.length),
     waiting: sum(({ waiting }) => waiting),
     taken: sum(({ taken }) => taken),

@@ -6,7 +6,13 @@
 
 import type { Clock } from "../../../world/mod.ts";
 import { withLimit } from "../../common/mod.ts";
-import { defineService, type LocalEndpoint, type LocalEndpoints, rpc, serve } from "../../rpc/mod.ts";
+import {
+  defineService,
+  type LocalEndpoint,
+  type LocalEndpoints,
+  rpc,
+  serve,
+} from "../../rpc/mod.ts";
 import type { LeaderQueue } from "./leader_queue.ts";
 import type { LeaderQueues } from "./leader_queues.ts";
 import type { PartitionQueueReport, QueueTarget } from "./queue_messages.ts";
@@ -62,7 +68,8 @@ export function serveQueues(
     purge: (change) => led.change(change, (queue) => queue.purge()),
     releaseAll: (change) => led.change(change, (queue) => queue.releaseAll(...change.args)),
     reset: (change) => led.change(change, (queue) => queue.reset(...change.args)),
-    redriveMessages: (change) => led.change(change, (queue) => queue.redriveMessages(...change.args)),
+    redriveMessages: (change) =>
+      led.change(change, (queue) => queue.redriveMessages(...change.args)),
     redriveSingle: (change) => led.change(change, (queue) => queue.redriveSingle(...change.args)),
     unfinished: (change) => led.change(change, (queue) => queue.unfinished()),
   });

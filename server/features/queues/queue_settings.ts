@@ -20,10 +20,10 @@ import {
   valueOf,
 } from "../../common/mod.ts";
 import {
-  DEAD_LETTER_PREFIX,
-  defaultDeadLetterTopicOf,
   DEAD_LETTER_COPY_SETTING,
+  DEAD_LETTER_PREFIX,
   DEAD_LETTER_TOPIC_SETTING,
+  defaultDeadLetterTopicOf,
   type QueueInfo,
 } from "../../metadata/mod.ts";
 import type { QueuePolicy } from "./queue_types.ts";

@@ -22,7 +22,15 @@
 import { bisect } from "../../common/mod.ts";
 import { DELIVERY_UNLIMITED, deliveryMaxOf, FREE_CLOSES_MAX } from "./delivery.ts";
 import { EndedLeases, type LeaseHistory } from "./ended_leases.ts";
-import type { Lease, ListKey, CurrentTime, QueuePolicy, Run, Span, StoredList } from "./queue_types.ts";
+import type {
+  CurrentTime,
+  Lease,
+  ListKey,
+  QueuePolicy,
+  Run,
+  Span,
+  StoredList,
+} from "./queue_types.ts";
 import type { SpanAllowance } from "./span_memory.ts";
 
 /** Messages that may wait in runs, beside those that are taken. At this bound the queue looks at no new ones. */
@@ -131,8 +139,14 @@ export class QueueState {
   /** A queue whose first message is at this offset. */
   static at(next: number): QueueState {
     return new QueueState({
-      ...{ next, runs: [], lists: [], mark: { dateMs: 0, first: 0 } },
-      ...{ retried: 0, dead: 0, lost: 0, letters: [] },
+      next,
+      runs: [],
+      lists: [],
+      mark: { dateMs: 0, first: 0 },
+      retried: 0,
+      dead: 0,
+      lost: 0,
+      letters: [],
     });
   }
 

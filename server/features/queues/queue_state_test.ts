@@ -2,10 +2,12 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { decodeQueues, encodeQueues } from "./queue_record.ts";
 import { type Acknowledgement, QueueState, WAITING_MAX } from "./queue_state.ts";
-import type { Lease, CurrentTime, QueuePolicy } from "./queue_types.ts";
+import type { CurrentTime, Lease, QueuePolicy } from "./queue_types.ts";
 
 const POLICY: QueuePolicy = {
-  ...{ attemptsMax: 3, acquiredMax: 12, hasDeadLetters: true },
+  attemptsMax: 3,
+  acquiredMax: 12,
+  hasDeadLetters: true,
   delayMs: (attempts) => 10 * (attempts - 1),
 };
 const END = 40;
@@ -41,7 +43,11 @@ class Both {
   /** Each seventh offset has no message, and each fifth is for later. */
   readonly all: Naive[] = Array.from({ length: END }, (_, offset) => ({
     state: offset % 7 === 3 ? "finished" : "waiting",
-    ...{ attempts: 0, dueMs: offset % 5 === 1 ? 30 : 0, holder: "", untilMs: 0, isKept: false },
+    attempts: 0,
+    dueMs: offset % 5 === 1 ? 30 : 0,
+    holder: "",
+    untilMs: 0,
+    isKept: false,
     endings: new Map(),
     lapsed: null,
   }));
@@ -149,7 +155,9 @@ const STEP = fc.oneof(
   fc.tuple(HOLDER, fc.integer({ min: 1, max: 8 }))
     .map(([holder, count]) => (both: Both) => void both.take(holder, count)),
   fc.record({
-    ...{ holder: HOLDER, first: fc.nat(20), length: fc.integer({ min: 1, max: 2 }) },
+    holder: HOLDER,
+    first: fc.nat(20),
+    length: fc.integer({ min: 1, max: 2 }),
     action: fc.constantFrom("accept", "release", "return", "reject", "extend"),
   }).map((said) => (both: Both) => both.acknowledge({ ...said, end: said.first + said.length })),
   fc.nat(12).map((ms) => (both: Both) => both.wait(ms)),

@@ -6,10 +6,10 @@
 
 import { Backoff, type Clock, type Random, sleep, untilAborted } from "../../../world/mod.ts";
 import {
-  partitionsMaxForMemory,
   InvalidSettingError,
   mapConcurrently,
   OutcomeUnknownError,
+  partitionsMaxForMemory,
   READ_BYTES_MAX,
   REQUEST_TIMEOUT_MS,
   ShareFullError,
@@ -39,12 +39,12 @@ import {
   type PendingDeadLetters,
 } from "./pending_dead_letters.ts";
 import type {
+  AcquiredMessages,
+  LocallyAcquired,
+  PendingMessage,
   RedriveOutcome,
   RedriveResult,
   TakeHere,
-  LocallyAcquired,
-  AcquiredMessages,
-  PendingMessage,
   Wanted,
 } from "./queue_messages.ts";
 import { type QueueReport, queueReport } from "./queue_reports.ts";
@@ -385,7 +385,8 @@ export class Queues {
     const reports = mustHaveReports(await this.#reportOf(name), null);
     const results = await mapConcurrently(
       reports.filter(({ deadLetters }) => deadLetters > 0),
-      ({ partition }) => this.#change({ ...name, partition }, this.#rpc.redriveMessages, [{ mayAppend }]),
+      ({ partition }) =>
+        this.#change({ ...name, partition }, this.#rpc.redriveMessages, [{ mayAppend }]),
       PARTITION_LIMIT,
     );
     const sum = (key: keyof RedriveResult) => results.reduce((total, some) => total + some[key], 0);
@@ -547,7 +548,9 @@ export class Queues {
   ): Promise<QueueInfo> {
     const { clock, dates, logger, routes } = this.#parts;
     const mustBeAllowed = () => {
-      const refusal = isExplicit ? null : this.rejectionOf({ queue: name, topic }, { isShareGroup });
+      const refusal = isExplicit
+        ? null
+        : this.rejectionOf({ queue: name, topic }, { isShareGroup });
       if (refusal !== null) throw new UnknownQueueError(refusal);
     };
     mustBeName(name);
@@ -560,7 +563,12 @@ export class Queues {
     const fromMs = this.settings({ queue: name, topic }, { isShareGroup }).fromMs(createdMs);
     if (this.#find({ queue: name, topic }) === undefined) {
       mustBeAllowed();
-      const onProposed = this.#reserveCapacity({ name, owner, topic, partitions: partitions.length });
+      const onProposed = this.#reserveCapacity({
+        name,
+        owner,
+        topic,
+        partitions: partitions.length,
+      });
       await this.#parts.metadata.propose({
         kind: "createQueue",
         name,

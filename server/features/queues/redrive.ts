@@ -13,9 +13,9 @@ import {
   allOf,
   appendAgain,
   copyDelayMs,
+  type DeadLetterSource,
   findDeadLetters,
   type FoundDeadLetter,
-  type DeadLetterSource,
 } from "./dead_letters.ts";
 import { type DeadLetterReads, withDeadLetterMemory } from "./dead_letter_reads.ts";
 import type { PartitionQueues } from "./partition_queues.ts";
@@ -76,7 +76,9 @@ export class Redrive {
    * @throws {RejectedError} at {@link REDRIVEN_MAX}.
    */
   async one(topic: string, deadLetterOffset: number): Promise<RedriveOutcome> {
-    const outcome = await this.#step((reads) => this.#redriveOne(reads, { topic, deadLetterOffset }));
+    const outcome = await this.#step((reads) =>
+      this.#redriveOne(reads, { topic, deadLetterOffset })
+    );
     if (outcome === "unknown") return outcome;
     // This only shortens the state. After a failure, the next call does it.
     await this.#repeat((reads) => this.#passRedriven(reads, topic)).catch(() => {});
@@ -105,7 +107,9 @@ export class Redrive {
     const copies = await this.#appendCopies(letters, first);
     if (copies === null) return false;
     // Another call has redriven them, more have died, or more were deleted.
-    if (state.stored.letters !== all || this.#partition.mustFindEndOffsets().first > first) return true;
+    if (state.stored.letters !== all || this.#partition.mustFindEndOffsets().first > first) {
+      return true;
+    }
     let { count } = known, from = end;
     for (const letter of letters) {
       const outcome = this.#revive(letter, { copies, first });
@@ -217,7 +221,10 @@ export class Redrive {
     return deleted.filter((_, index) => fits[index]);
   }
 
-  #revive(letter: FoundDeadLetter, { copies, first }: { copies: FoundDeadLetter[]; first: number }) {
+  #revive(
+    letter: FoundDeadLetter,
+    { copies, first }: { copies: FoundDeadLetter[]; first: number },
+  ) {
     if (letter.offset >= first) return this.#state.revive(letter.offset);
     return copies.includes(letter) ? "done" : "deleted";
   }

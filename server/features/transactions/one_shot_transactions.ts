@@ -61,7 +61,9 @@ export interface OneShotTransaction {
     readonly pack: (producer: BatchProducer) => Uint8Array;
   }[];
   /** A group without members. */
-  readonly group: { readonly name: string; readonly positions: readonly OffsetCommitChange[] } | null;
+  readonly group:
+    | { readonly name: string; readonly positions: readonly OffsetCommitChange[] }
+    | null;
   /** Makes the result from the first offset of each batch: at most `RESULT_BYTES_MAX`. */
   readonly resultOf: (offsets: readonly number[]) => string;
   readonly owner?: string;
@@ -139,7 +141,10 @@ export class OneShotTransactions {
   }
 
   /** ⛔ Before the batches: if the group has moved, even those who read uncommitted messages see none. */
-  async #addOffsetCommits(producer: Producer, { group, owner = "" }: OneShotTransaction): Promise<void> {
+  async #addOffsetCommits(
+    producer: Producer,
+    { group, owner = "" }: OneShotTransaction,
+  ): Promise<void> {
     if (group === null) return;
     const { calls, clock, endOf } = this.#parts;
     const offsets = await Promise.all(group.positions.map(async (position) => {

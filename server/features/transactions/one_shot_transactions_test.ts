@@ -21,7 +21,9 @@ function nodeWith(failures: Record<string, Error>) {
     return error === undefined ? Promise.resolve(result) : Promise.reject(error);
   };
   const transactions = new OneShotTransactions({
-    ...{ nodeId: 2, clock: new RealClock(), timeoutMsMax: () => 1000 },
+    nodeId: 2,
+    clock: new RealClock(),
+    timeoutMsMax: () => 1000,
     calls: {
       init: (id) => step(id, { transactionalId: id, producerId: 1n, epoch: 0, result: null }),
       addOffsets: () => step("offsets", undefined),

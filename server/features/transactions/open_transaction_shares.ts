@@ -30,11 +30,16 @@ export class OpenTransactionShares {
   }
 
   /** @throws {UnavailableError} if the id's owner has no room in one of the partitions. Producers retry. */
-  mustHaveCapacity({ name, saved: { owner } }: TransactionalId, added: Iterable<PartitionWithEpoch>): void {
+  mustHaveCapacity(
+    { name, saved: { owner } }: TransactionalId,
+    added: Iterable<PartitionWithEpoch>,
+  ): void {
     const counted = this.#counted.get(name)?.partitions;
     for (const { partition } of added) {
       const shares = this.#byPartition.get(partition);
-      if (shares === undefined || counted?.has(partition) || shares.capacityFor(owner) >= 1) continue;
+      if (shares === undefined || counted?.has(partition) || shares.capacityFor(owner) >= 1) {
+        continue;
+      }
       throw new UnavailableError(
         `${owner} has ${shares.usedBy(owner)} open transactions in ${partition}, which is its ` +
           `share of at most ${this.#max}: retry when some have ended`,

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { type KeyedMessage, keyedMessagesOf } from "../../../tests/helpers/keyed_messages.ts";
-import { OffsetAppend, OffsetTable, decodeEntry } from "../groups/offsets/mod.ts";
+import { decodeEntry, OffsetAppend, OffsetTable } from "../groups/offsets/mod.ts";
 import { type CurrentTime, TransactionalId } from "./transactional_id.ts";
 
 const MOMENT: CurrentTime = {

@@ -15,10 +15,10 @@ import { type Clock, type Logger, LogLimiter, type Timer } from "../../../world/
 import {
   type BackgroundJob,
   type BackgroundJobs,
-  type PartitionWithEpoch,
   InvalidTimeoutError,
   NotLeaderError,
   OffsetPendingError,
+  type PartitionWithEpoch,
   PositionMovedError,
   RejectedError,
   ShareFullError,
@@ -32,11 +32,11 @@ import {
 } from "../../common/mod.ts";
 import { isRejection, type SegmentOwner } from "../groups/coordination/mod.ts";
 import {
-  type OffsetAppend,
   type Cursors,
-  type OffsetWriter,
   encodePosition,
   type Move,
+  type OffsetAppend,
+  type OffsetWriter,
   PREPAID,
 } from "../groups/offsets/mod.ts";
 import {
@@ -52,9 +52,9 @@ import { counter, defineMetrics, type Metrics } from "../../metrics/mod.ts";
 import { OPEN_TRANSACTIONS_MAX } from "../../replication/mod.ts";
 import { type IdLimits, IdTable } from "./id_table.ts";
 import {
+  type CurrentTime,
   type Decision,
   isReservedId,
-  type CurrentTime,
   type ProducerEpoch,
   type ProducerStart,
   TransactionalId,
@@ -314,7 +314,9 @@ export class TransactionCoordinator {
       if (isOldProtocol) id.mustBeOpen(producer, null);
       else id.mustBeProducer(producer);
       // ⛔ In the turn of the append: who gets the partition after this check finds the offset pending.
-      const errors = member === null ? [] : groups.validateTransactionalCommit(groupId, member, moves);
+      const errors = member === null
+        ? []
+        : groups.validateTransactionalCommit(groupId, member, moves);
       this.#mustBeAlone(id.name, groupId, conditions);
       const pending = moves.filter((_, i) => !errors[i]).map((move) => {
         // Only Kafka's clients name no condition, and only what they commit is forgotten after a while.
@@ -375,7 +377,9 @@ export class TransactionCoordinator {
   ): Promise<Producer> {
     const { transactionalId } = producer;
     if (decision.result && new TextEncoder().encode(decision.result).length > RESULT_BYTES_MAX) {
-      throw new RejectedError(`the result of a transaction has more than ${RESULT_BYTES_MAX} bytes`);
+      throw new RejectedError(
+        `the result of a transaction has more than ${RESULT_BYTES_MAX} bytes`,
+      );
     }
     const { isChanged, next } = await this.#change(transactionalId, (id, moment) => (
       { next: id.end(producer, decision, moment), isChanged: id.isChanged }

@@ -19,7 +19,7 @@ import {
   UnavailableError,
 } from "../../common/mod.ts";
 import type { KeyedMessages } from "../../records/mod.ts";
-import { type Cursors, OffsetTable, decodeEntry } from "../groups/offsets/mod.ts";
+import { type Cursors, decodeEntry, OffsetTable } from "../groups/offsets/mod.ts";
 import { GroupCoordinator, NOBODY } from "../groups/mod.ts";
 import { MetadataState } from "../../metadata/mod.ts";
 import type { Routes } from "../../partitions/mod.ts";

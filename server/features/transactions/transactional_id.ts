@@ -33,8 +33,8 @@ import {
   u8,
 } from "../../../world/mod.ts";
 import {
-  type PartitionWithEpoch,
   InvalidTransactionStateError,
+  type PartitionWithEpoch,
   ProducerFencedError,
   ShareFullError,
   type TransactionEnd,
@@ -269,7 +269,9 @@ export class TransactionalId {
   /** Adds the entries that bring the log up to date. Discard this copy if the append fails. */
   writeTo(append: Pick<OffsetAppend, "saveChange" | "saveId">): void {
     const { changes, stateBytes } = this.#logged;
-    if (this.#unwritten !== "state" && this.#unwritten !== null && stateBytes > ONE_SHOT_BYTES_MAX) {
+    if (
+      this.#unwritten !== "state" && this.#unwritten !== null && stateBytes > ONE_SHOT_BYTES_MAX
+    ) {
       const change = encodeField(CHANGE, this.#unwritten);
       const logged = this.#loggedWith(change);
       if (logged.changeBytes <= stateBytes) {
@@ -599,7 +601,10 @@ export class TransactionalId {
     parts.set(key, part);
   }
 
-  #mustHaveCapacity(partitions: readonly PartitionWithEpoch[], offsets: readonly PendingOffset[]): void {
+  #mustHaveCapacity(
+    partitions: readonly PartitionWithEpoch[],
+    offsets: readonly PendingOffset[],
+  ): void {
     const saved = this.#saved;
     const newOffsets = offsets.filter((each) => !saved.offsets.has(offsetKey(each))).length;
     const count = Math.max(

@@ -7,8 +7,8 @@ import {
   UnknownProducerError,
 } from "../../common/mod.ts";
 import {
-  EPOCH_MAX,
   type CurrentTime,
+  EPOCH_MAX,
   type ProducerEpoch,
   TRANSACTION_PARTS_MAX,
   TransactionalId,

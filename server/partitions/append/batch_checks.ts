@@ -9,13 +9,13 @@ import { TooLargeError } from "../../../storage/mod.ts";
 import type { Clock } from "../../../world/mod.ts";
 import { explicitValueOf, type SettingValues, valueOf } from "../../common/mod.ts";
 import {
+  type DecompressionBudget,
   firstTimestampOf,
   maxTimestampOf,
   mustBeReadable,
   mustHaveKeys,
   RecordBatchError,
   recordCountOf,
-  type DecompressionBudget,
 } from "../../records/mod.ts";
 import { hasAppendTime, isCompacted, TOPIC_SETTINGS, type TopicInfo } from "../../metadata/mod.ts";
 
@@ -76,7 +76,9 @@ export class BatchChecks {
     if (lastMs <= this.#sinceMs + afterMs && beforeMs === Infinity) return;
     const nowMs = this.#sinceMs = Math.round(this.#clock.wallMs());
     const firstMs = firstTimestampOf(batch);
-    if (lastMs > nowMs + afterMs) throw invalidTimestampError(lastMs, { nowMs, limit: "after", ms: afterMs });
+    if (lastMs > nowMs + afterMs) {
+      throw invalidTimestampError(lastMs, { nowMs, limit: "after", ms: afterMs });
+    }
     if (firstMs < nowMs - beforeMs && firstMs >= 0) {
       throw invalidTimestampError(firstMs, { nowMs, limit: "before", ms: beforeMs });
     }

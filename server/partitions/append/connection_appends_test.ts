@@ -10,7 +10,7 @@ import {
   OutOfOrderSequenceError,
   TransactionEndingError,
 } from "../../common/mod.ts";
-import { RecordBatchError, DecompressionBudget } from "../../records/mod.ts";
+import { DecompressionBudget, RecordBatchError } from "../../records/mod.ts";
 import { encodeBatch, producedBatch } from "../../../tests/helpers/records/mod.ts";
 import type { SegmentInfo } from "../../metadata/mod.ts";
 import type { BatchResult } from "../../replication/mod.ts";
@@ -55,7 +55,11 @@ function setUp(
     nodeId: 1,
     unpacking: new DecompressionBudget(clock),
     callLeader,
-    partitionNow: () => ({ segments: [{ baseOffset: 0 }], deleteRecordsOffset: 0, topic: { settings } }),
+    partitionNow: () => ({
+      segments: [{ baseOffset: 0 }],
+      deleteRecordsOffset: 0,
+      topic: { settings },
+    }),
     segments: { led: () => undefined },
     peers: { call },
   };
@@ -279,7 +283,9 @@ Deno.test("ConnectionAppends.postpone() refuses what the client has sent before 
 /** A short batch whose only message has a key, and is long. */
 function packedBatch(): Uint8Array {
   const plain = encodeBatch([{
-    ...{ offset: 0, timestampMs: 0, headers: [] },
+    offset: 0,
+    timestampMs: 0,
+    headers: [],
     key: new Uint8Array(1),
     value: new Uint8Array(15 * 1024 * 1024),
   }], { leaderEpoch: -1, crc32c: crc32cByTables });
@@ -303,7 +309,10 @@ Deno.test("ConnectionAppends.append() lets nothing overtake a batch that it has 
   const others = connect().append("u", packedBatch());
   const first = appends.append("t", packedBatch());
   const [, refused, behind, elsewhere] = await settled([
-    ...[others, first, appends.append("t", later), appends.append("u", later)],
+    others,
+    first,
+    appends.append("t", later),
+    appends.append("u", later),
   ]);
   assert.equal((refused as RecordBatchError).code, "CORRUPT_MESSAGE"); // clients send it again
   assert.equal(errorCodeOf(behind), "unavailable"); // and this one after it
@@ -344,6 +353,9 @@ Deno.test("ConnectionAppends.append() refuses times that can't be right, as the 
   assert.deepEqual(await codesWith(after, times), ["ok", "ok", "ok", "ok"]);
   const before = { "message.timestamp.before.max.ms": `${hourMs}` };
   assert.deepEqual(await codesWith(before, times), [
-    ...["INVALID_TIMESTAMP", "ok", "ok", "INVALID_TIMESTAMP"],
+    "INVALID_TIMESTAMP",
+    "ok",
+    "ok",
+    "INVALID_TIMESTAMP",
   ]);
 });

@@ -73,7 +73,8 @@ async function run(seed: number): Promise<{ log: readonly number[]; sent: readon
   };
   const routes = fake<Routes>({
     memory: new MemoryBudget(clock),
-    ...{ callLeader, nodeId: 1 },
+    callLeader,
+    nodeId: 1,
     partitionNow: () => undefined,
     segments: { led: () => undefined },
     peers: { call: (_node: number, _method: number, body: Uint8Array) => leader.append(body) },
@@ -174,7 +175,8 @@ function ownLeader() {
     }).then((done) => done ?? sleep(clock, 1).then(() => callLeader(_partition, attempt)));
   const routes = fake<Routes>({
     memory: new MemoryBudget(clock),
-    ...{ callLeader, nodeId: 1 },
+    callLeader,
+    nodeId: 1,
     unpacking: new DecompressionBudget(clock),
     partitionNow: (name: string) =>
       partitions[name] ??= { name, segments, topic: { settings: {} } },

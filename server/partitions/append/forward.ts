@@ -13,7 +13,7 @@ import {
   TransactionEndingError,
   wireMessage,
 } from "../../common/mod.ts";
-import type { VerifyTransaction, BatchResult } from "../../replication/mod.ts";
+import type { BatchResult, VerifyTransaction } from "../../replication/mod.ts";
 import { binary, defineService, type Endpoints, rpc, serve } from "../../rpc/mod.ts";
 import { type AppendRequest, appendRequest, batchResult } from "../routing/messages.ts";
 import { ifLeading, type Routes } from "../routing/routes.ts";

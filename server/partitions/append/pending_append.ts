@@ -24,7 +24,7 @@ import {
   type ValueBatches,
 } from "../../records/mod.ts";
 import { openSegmentOf } from "../../metadata/mod.ts";
-import type { BatchResult, BatchesWaiter, OpenSegment } from "../../replication/mod.ts";
+import type { BatchesWaiter, BatchResult, OpenSegment } from "../../replication/mod.ts";
 import { isNotLeading, type Routes } from "../routing/routes.ts";
 import type { BufferPool } from "./buffer_pool.ts";
 import type { Completions } from "./completions.ts";

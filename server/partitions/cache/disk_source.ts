@@ -12,7 +12,7 @@ import type { Log } from "../../../storage/mod.ts";
 import { readMessagesBefore } from "../../replication/mod.ts";
 import type { RangeKind } from "./range_cache.ts";
 import { BUFFER_BYTES, type ReadBuffers, type ReadMemory } from "./read_buffers.ts";
-import { type LocatedMessages, sliceMessages, type RequestedMessages } from "./record_slices.ts";
+import { type LocatedMessages, type RequestedMessages, sliceMessages } from "./record_slices.ts";
 
 /** Only reads with at least this limit prefetch, in bytes. */
 const PREFETCH_BYTES_MIN = 384 * 1024;

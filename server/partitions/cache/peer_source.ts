@@ -11,7 +11,7 @@ import { READ_BYTES_MAX } from "../../common/mod.ts";
 import type { ResponseMemory } from "../../rpc/mod.ts";
 import type { CachedRange, Priority, RangeKind } from "./range_cache.ts";
 import type { ReadMemory } from "./read_buffers.ts";
-import { type LocatedMessages, sliceMessages, type RequestedMessages } from "./record_slices.ts";
+import { type LocatedMessages, type RequestedMessages, sliceMessages } from "./record_slices.ts";
 
 /** Minimum that a range counts, in bytes. It bounds the number of ranges that a lookup passes. */
 const RANGE_BYTES_MIN = 64 * 1024;

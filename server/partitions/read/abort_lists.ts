@@ -11,12 +11,12 @@ import {
   type AbortedRange,
   type AbortList,
   abortList,
+  type AbortListQuery,
   BUCKET,
   mustBeStored,
-  WouldBlockError,
   readAborts,
   type SegmentTarget,
-  type AbortListQuery,
+  WouldBlockError,
 } from "../../replication/mod.ts";
 import { binary, defineService, type Endpoints, rpc, serve } from "../../rpc/mod.ts";
 import type { RangeKind } from "../cache/mod.ts";

@@ -111,7 +111,9 @@ async function foldedSourcesOf(
   const range = foldedRangeOf(partition, segment);
   // ⛔ F5. The range may have been unfolded since the view was taken, and only its beginning folded again.
   if (range === undefined || range.baseOffset + range.count! < endOffset) return null;
-  const listed = await mustReadManifest(segments.manifests, { partition, range }, { isNonBlocking });
+  const listed = await mustReadManifest(segments.manifests, { partition, range }, {
+    isNonBlocking,
+  });
   if (!isFolded) {
     const found = listed.withNumber(segment);
     return found === undefined ? null : [found];

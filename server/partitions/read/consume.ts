@@ -7,7 +7,11 @@
 import { bool, orNull, string, struct, u32 } from "../../../world/mod.ts";
 import { CONSUME_ENTRIES_MAX, MAX_BODY_BYTES } from "../../common/mod.ts";
 import { openSegmentOf } from "../../metadata/mod.ts";
-import { type ConsumedEntries, LEADERSHIP_POLL_MS_MAX, type LeadershipCheck } from "../../replication/mod.ts";
+import {
+  type ConsumedEntries,
+  LEADERSHIP_POLL_MS_MAX,
+  type LeadershipCheck,
+} from "../../replication/mod.ts";
 import { binary, defineService, type Endpoints, rpc, serve } from "../../rpc/mod.ts";
 import { consumedEntries, type ConsumeRequest } from "../routing/messages.ts";
 import { ifLeading, type Routes } from "../routing/routes.ts";

@@ -74,7 +74,9 @@ export async function findEndOffsets(
       const some = names.slice(start, start + PARTITIONS_MAX);
       const found = leader === routes.nodeId
         ? localEndOffsets(routes, some)
-        : await END_OFFSETS_RPC.partitionEndOffsets.call(routes.peers, leader!, some).catch(() => null);
+        : await END_OFFSETS_RPC.partitionEndOffsets.call(routes.peers, leader!, some).catch(() =>
+          null
+        );
       if (found === null) return; // it doesn't answer the next call, either
       for (const [i, end] of found.entries()) if (end !== null) ends.set(some[i]!, end);
     }

@@ -10,9 +10,9 @@
 
 import { OffsetOutOfRangeError } from "../../common/mod.ts";
 import {
-  logStartOffsetOf,
   type FoldedRange,
   isFolded,
+  logStartOffsetOf,
   openSegmentOf,
   type PartitionInfo,
   segmentAt,
@@ -35,7 +35,7 @@ import {
   visibleEndOffsetOf,
 } from "../routing/watermarks.ts";
 import { filterAborted } from "./aborted_records.ts";
-import type { FetchSpec, FetchedMessages } from "./fetch_spec.ts";
+import type { FetchedMessages, FetchSpec } from "./fetch_spec.ts";
 import { awaitLocalReplica } from "./follower_reads.ts";
 import { askLeader, leaderEndOffsetOf, readLeaderSegment } from "./leader_reads.ts";
 import { readLocalReplica, readSegment } from "./segment_reads.ts";
@@ -99,7 +99,10 @@ async function retryWhileStale(
       isRefreshed = true;
       continue;
     }
-    const place = { topicId: routes.topicIds.of(known.topic), startOffset: logStartOffsetOf(known) };
+    const place = {
+      topicId: routes.topicIds.of(known.topic),
+      startOffset: logStartOffsetOf(known),
+    };
     try {
       mustBePossible(known, spec.offset);
       if (spec.count === 0) return emptyFetchAt(routes, viewOf(routes, known), spec.offset)!;
@@ -280,7 +283,10 @@ export function emptyFetchFrom(
   if (known === undefined) return null;
   const led = routes.segments.led(partition);
   const open = openSegmentOf(known);
-  if (led?.number !== open.number || leaderEndOffsetOf(led, isolation) !== offset || !led.writer.mayBeEnd) {
+  if (
+    led?.number !== open.number || leaderEndOffsetOf(led, isolation) !== offset ||
+    !led.writer.mayBeEnd
+  ) {
     return null;
   }
   const { highWatermark, transactions } = led;

@@ -12,7 +12,7 @@ import { errorCodeOf } from "../../common/mod.ts";
 import { isTransactionalBatch } from "../../records/mod.ts";
 import { isHole, type PartitionInfo, segmentAt, segmentOf } from "../../metadata/mod.ts";
 import { fetchPartition } from "./fetch.ts";
-import type { FetchSpec, FetchedMessages } from "./fetch_spec.ts";
+import type { FetchedMessages, FetchSpec } from "./fetch_spec.ts";
 import type { Routes } from "../routing/routes.ts";
 
 /** The offsets from `first` to `end`, exclusive. */

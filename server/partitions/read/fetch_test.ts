@@ -5,7 +5,7 @@ import { newReadMemory } from "../../../tests/helpers/read_memory.ts";
 import { OffsetOutOfRangeError } from "../../common/mod.ts";
 import type { PartitionInfo } from "../../metadata/mod.ts";
 import { NO_TRANSACTIONS, type OpenSegment } from "../../replication/mod.ts";
-import { fetchPartition, emptyFetchFrom } from "./fetch.ts";
+import { emptyFetchFrom, fetchPartition } from "./fetch.ts";
 import { readAsLeader } from "./leader_reads.ts";
 import { readResponse } from "../routing/messages.ts";
 import type { Routes } from "../routing/routes.ts";
@@ -27,7 +27,12 @@ function leader(
     },
     confirmHighWatermark: () => Promise.resolve(writer.mayBeEnd && !lease.isAwaitingResponse),
   };
-  const ends = { readableEndOffset: 1, highWatermark: 1, lastStableOffset: 1, transactions: NO_TRANSACTIONS };
+  const ends = {
+    readableEndOffset: 1,
+    highWatermark: 1,
+    lastStableOffset: 1,
+    transactions: NO_TRANSACTIONS,
+  };
   const led = fake<OpenSegment>({ number: 1, baseOffset: 0, ...ends, writer });
   const waits: number[] = [];
   const routes = fake<Routes>({

@@ -7,8 +7,8 @@
 
 import { FencedLeaderEpochError, UnknownLeaderEpochError } from "../../common/mod.ts";
 import {
-  logStartOffsetOf,
   lastNumberOf,
+  logStartOffsetOf,
   openSegmentOf,
   type SegmentInfo,
 } from "../../metadata/mod.ts";

@@ -39,7 +39,13 @@ function segmentsWith(written: () => boolean): Segments {
 
 /** The metadata of a node that knows one partition. */
 function knowing(segments: object[]) {
-  const known = { name: "t", segments, firstUnstableOffset: null, aborted: [], deleteRecordsOffset: 0 };
+  const known = {
+    name: "t",
+    segments,
+    firstUnstableOffset: null,
+    aborted: [],
+    deleteRecordsOffset: 0,
+  };
   return {
     partitionNow: () => known,
     mustFindPartition: () => Promise.resolve(known),

@@ -10,9 +10,9 @@
 import { READ_BYTES_MAX } from "../../common/mod.ts";
 import { MessageReader, type StoredRecords } from "../../records/mod.ts";
 import {
-  logStartOffsetOf,
   isHole,
   isOffloaded,
+  logStartOffsetOf,
   openSegmentOf,
   type PartitionInfo,
   type SegmentInfo,

@@ -7,11 +7,11 @@
 
 import { Backoff, type Clock, nextTurn, type Random, type Timer } from "../../../world/mod.ts";
 import {
-  type PartitionWithEpoch,
   type JoinTransaction,
   type MemoryBudget,
   NotLeaderError,
   OutcomeUnknownError,
+  type PartitionWithEpoch,
   REQUEST_TIMEOUT_MS,
   SegmentClosedError,
   TopicRecreatedError,

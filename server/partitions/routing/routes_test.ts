@@ -139,7 +139,9 @@ Deno.test("Routes.callLeader() fails at once if a majority of replicas is silent
   const { clock, routes, silent } = setUp();
   const waitedMs = async (isRead: boolean) => {
     const startMs = clock.nowMs();
-    const outcome = clock.settle(routes.callLeader("t", () => Promise.reject(isNotServing), { isRead }));
+    const outcome = clock.settle(
+      routes.callLeader("t", () => Promise.reject(isNotServing), { isRead }),
+    );
     await assert.rejects(outcome, UnavailableError);
     return Math.round(clock.nowMs() - startMs);
   };

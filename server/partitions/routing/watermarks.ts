@@ -51,7 +51,9 @@ export function viewOf(
 export function lastStableOffsetOf(
   { highWatermark, transactions: { firstUnstableOffset } }: Watermarks,
 ): number {
-  return firstUnstableOffset === null ? highWatermark : Math.min(highWatermark, firstUnstableOffset);
+  return firstUnstableOffset === null
+    ? highWatermark
+    : Math.min(highWatermark, firstUnstableOffset);
 }
 
 /** Where the partition ends at a reader's isolation level. */

@@ -12,8 +12,8 @@ import { openSegmentOf, type SegmentInfo } from "../../metadata/mod.ts";
 import { type Endpoints, serve } from "../../rpc/mod.ts";
 import {
   LEADER_READ_RPC,
-  ledBy,
   leaderEndOffsetOf,
+  ledBy,
   readAsLeader,
   readLeaderSegment,
 } from "../read/leader_reads.ts";
@@ -231,7 +231,9 @@ export class WatermarkWatcher {
    */
   grown(partition: string, end: number, lastStableOffset: number = end): void {
     if (this.#uncommitted.size > 0) this.#uncommitted.get(partition)?.advance(end);
-    if (this.#committed.size > 0) this.#committed.get(partition)?.advance(Math.min(end, lastStableOffset));
+    if (this.#committed.size > 0) {
+      this.#committed.get(partition)?.advance(Math.min(end, lastStableOffset));
+    }
   }
 
   /** Ends all waits. Later ones end at once. */
@@ -340,7 +342,9 @@ export async function longPollAsLeader(
   if (waitMs === 0) return await readAsLeader(routes, request);
   const led = ledBy(routes, request);
   if (!led?.writer.mayBeEnd) return null;
-  if (offset >= leaderEndOffsetOf(led, request)) await watermarkWatcher.waitForAny([request], waitMs).done;
+  if (offset >= leaderEndOffsetOf(led, request)) {
+    await watermarkWatcher.waitForAny([request], waitMs).done;
+  }
   if (ledBy(routes, request) !== led || !led.writer.mayBeEnd) return null;
   return await readLeaderSegment(routes, led, request);
 }

@@ -50,7 +50,12 @@ class Bench {
 
   #led(partition: string) {
     const writer = { hasLease: !this.isNetworkIsolated };
-    return { number: 1, readableEndOffset: this.ends.get(partition)!, lastStableOffset: Infinity, writer };
+    return {
+      number: 1,
+      readableEndOffset: this.ends.get(partition)!,
+      lastStableOffset: Infinity,
+      writer,
+    };
   }
 
   async #answer({ partition, waitMs }: ReadOpenRequest): Promise<Uint8Array> {
@@ -105,7 +110,10 @@ Deno.test("WatermarkWatcher.waitForAny() ends when one of the partitions grows, 
   const bench = new Bench();
   for (const partition of ["t", "u"]) bench.make(partition, { leader: HERE, end: 5 });
   const places = [{ partition: "u", offset: 5 }, { partition: "t", offset: 5 }];
-  const wait = bench.watermarkWatcher.waitForAny([...places, { partition: "t", offset: 9 }], 30_000);
+  const wait = bench.watermarkWatcher.waitForAny(
+    [...places, { partition: "t", offset: 9 }],
+    30_000,
+  );
   const done = isDone(wait);
   await bench.clock.runFor(10);
   assert.equal(done(), false);

@@ -137,7 +137,9 @@ export function makeApp(parts: HttpParts): App {
   let document: ReturnType<typeof openApiOf> | null = null;
   app.get("/openapi.json", (context) => context.json(document ??= openApiOf(app)));
   app.openAPIRegistry.registerComponent("securitySchemes", "basic", {
-    ...{ type: "http", scheme: "basic", description: "Name and password of a user" },
+    type: "http",
+    scheme: "basic",
+    description: "Name and password of a user",
   });
   const parameters = parametersOf(app);
   return app;

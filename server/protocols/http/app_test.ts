@@ -69,11 +69,9 @@ Deno.test("makeApp() gives metrics without a login only if the node was started 
   const env = { session: { admission: new Admission(client, { decompresses: true }), client } };
   const statusOf = async (host: string, hasPublicMetrics: boolean) => {
     const parts = {
-      ...{
-        hasPublicMetrics,
-        loadConsole: null,
-        reports: () => ({ metrics: () => Promise.resolve([]) }),
-      },
+      hasPublicMetrics,
+      loadConsole: null,
+      reports: () => ({ metrics: () => Promise.resolve([]) }),
       names: () => ({ ownNames: [], isLocal: false }),
     };
     const app = makeApp(fake<Parameters<typeof makeApp>[0]>(parts));

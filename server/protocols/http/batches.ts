@@ -22,7 +22,14 @@ import { mustFit, mustHaveValidHeaders } from "./appends.ts";
 import { pageBytes } from "./messages.ts";
 import type { HttpParts } from "./open_http.ts";
 import { type App, jsonOf, newApp, PROBLEMS } from "./routes.ts";
-import { count, integer, MessagePosition, PARTITION_MAX, partitionIn, TopicPath } from "./schemas.ts";
+import {
+  count,
+  integer,
+  MessagePosition,
+  PARTITION_MAX,
+  partitionIn,
+  TopicPath,
+} from "./schemas.ts";
 
 const WAIT_MS_MAX = 60_000;
 /** Maximum number of consecutive reads without a batch. ⛔ Behind gigabytes of aborted batches, a client would time out. */

@@ -7,7 +7,11 @@
  */
 
 import type { Scheduler } from "../../../world/mod.ts";
-import { type MessageReader, UNHELD_BYTES_MAX, type DecompressionBudget } from "../../records/mod.ts";
+import {
+  type DecompressionBudget,
+  type MessageReader,
+  UNHELD_BYTES_MAX,
+} from "../../records/mod.ts";
 import type { MessageFilter } from "./message_filter.ts";
 
 /** Searching a message takes this many times as long as decompressing it. */

@@ -102,25 +102,37 @@ const tags = ["Groups"];
 const path = "/v1/groups/{group}";
 
 const listGroups = createRoute({
-  ...{ tags, method: "get", path: "/v1/groups", summary: "List groups by name" },
+  tags,
+  method: "get",
+  path: "/v1/groups",
+  summary: "List groups by name",
   request: { query: PageQuery },
   responses: { 200: jsonOf(GroupPage, "A page"), ...PROBLEMS },
 });
 
 const getGroup = createRoute({
-  ...{ tags, method: "get", path, summary: "Describe a group" },
+  tags,
+  method: "get",
+  path,
+  summary: "Describe a group",
   request: { params: GroupPath },
   responses: { 200: jsonOf(GroupDetails, "The group"), ...PROBLEMS },
 });
 
 const deleteGroup = createRoute({
-  ...{ tags, method: "delete", path, summary: "Delete a group without members" },
+  tags,
+  method: "delete",
+  path,
+  summary: "Delete a group without members",
   request: { params: GroupPath },
   responses: { 204: { description: "It is gone, with its positions" }, ...PROBLEMS },
 });
 
 const resetGroup = createRoute({
-  ...{ tags, method: "post", path: `${path}/reset`, summary: "Move a group without members" },
+  tags,
+  method: "post",
+  path: `${path}/reset`,
+  summary: "Move a group without members",
   request: { params: GroupPath, body: { required: true, ...contentOf(GroupReset) } },
   responses: { 200: jsonOf(GroupChanges, "What has changed, or would change"), ...PROBLEMS },
 });
@@ -171,7 +183,9 @@ function targetOf(reset: GroupReset): ResetTarget {
 
 function groupOf({ group: name, kind, lag, members, positions, state }: GroupReport): Group {
   return {
-    ...{ name, lag, state },
+    name,
+    lag,
+    state,
     kind: kind ?? "simple",
     memberCount: members.length,
     topics: [...new Set(positions.map(({ topic }) => topic))],

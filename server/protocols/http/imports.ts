@@ -24,13 +24,17 @@ const RecordsQuery = z.object({
 const common = { tags: ["Topics"], method: "post" as const };
 
 const begin = createRoute({
-  ...{ ...common, path: "/v1/imports", summary: "Begin a topic with given offsets" },
+  ...common,
+  path: "/v1/imports",
+  summary: "Begin a topic with given offsets",
   request: { body: { required: true, ...contentOf(NewTopic) } },
   responses: { 201: jsonOf(Import, "The import"), ...PROBLEMS },
 });
 
 const append = createRoute({
-  ...{ ...common, path: "/v1/imports/{id}/records", summary: "Add records as a backup has them" },
+  ...common,
+  path: "/v1/imports/{id}/records",
+  summary: "Add records as a backup has them",
   request: {
     params: ImportPath,
     query: RecordsQuery,
@@ -42,7 +46,9 @@ const append = createRoute({
 });
 
 const finish = createRoute({
-  ...{ ...common, path: "/v1/imports/{id}/finish", summary: "Create the topic of an import" },
+  ...common,
+  path: "/v1/imports/{id}/finish",
+  summary: "Create the topic of an import",
   request: { params: ImportPath },
   responses: { 204: { description: "Clients see the topic" }, ...PROBLEMS },
 });

@@ -47,7 +47,10 @@ const tags = ["Messages"];
 const path = "/v1/topics/{topic}/keys";
 
 const listKeys = createRoute({
-  ...{ tags, method: "get", path, summary: "List the keys of a compacted topic" },
+  tags,
+  method: "get",
+  path,
+  summary: "List the keys of a compacted topic",
   request: {
     params: TopicPath,
     query: z.object({
@@ -60,7 +63,10 @@ const listKeys = createRoute({
 });
 
 const getKey = createRoute({
-  ...{ tags, method: "get", path: `${path}/{key}`, summary: "Get the newest value of a key" },
+  tags,
+  method: "get",
+  path: `${path}/{key}`,
+  summary: "Get the newest value of a key",
   description:
     "For compacted topics. If several partitions have the key, the newest time counts. " +
     "The answer is 404 `unknownKey` if the key has no value, or is deleted.",
@@ -138,7 +144,9 @@ function unknownKey(text: string, { shadowedIn, losses }: KeyLookupResult): Http
   const sentences = [text];
   if (shadowedIn.length > 0) {
     sentences.push(
-      `Partition ${shadowedIn[0]} still has an older value, which returns when compaction removes ` +
+      `Partition ${
+        shadowedIn[0]
+      } still has an older value, which returns when compaction removes ` +
         "the tombstone: delete the key over HTTP, without a partition",
     );
   }

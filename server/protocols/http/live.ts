@@ -54,7 +54,8 @@ export function liveEvents(parts: LiveParts): ReadableStream<Uint8Array> {
 async function* eventsOf(
   { broker, clock, ended, isWhole, reader, topic }: LiveParts,
 ): AsyncGenerator<Uint8Array, void, undefined> {
-  const idLine = () => `id: ${formatPageCursor({ isWhole, places: reader.places }, topic.topicId)}\n`;
+  const idLine = () =>
+    `id: ${formatPageCursor({ isWhole, places: reader.places }, topic.topicId)}\n`;
   const hasMorePartitions = async () => {
     const now = isWhole ? await broker.describeTopic(topic.name) : null;
     return now !== null && now.partitions.length > topic.partitions.length;

@@ -20,7 +20,12 @@ Deno.test("liveEvents() holds nothing but the event for a client that doesn't ta
   };
   const ended = new AbortController();
   const events = liveEvents({
-    ...{ broker, clock, reader, topic, isWhole: true, ended: ended.signal },
+    broker,
+    clock,
+    reader,
+    topic,
+    isWhole: true,
+    ended: ended.signal,
   }).getReader();
   await events.read();
   assert.deepEqual(calls, []);

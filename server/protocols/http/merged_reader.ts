@@ -9,7 +9,7 @@ import type { Scheduler } from "../../../world/mod.ts";
 import type { Broker } from "../../broker/mod.ts";
 import { errorCodeOf, READ_BYTES_MAX, UnavailableError } from "../../common/mod.ts";
 import { partitionName } from "../../metadata/mod.ts";
-import { MessageReader, type StoredRecords, type DecompressionBudget } from "../../records/mod.ts";
+import { type DecompressionBudget, MessageReader, type StoredRecords } from "../../records/mod.ts";
 import type { FetchedMessages } from "../../partitions/mod.ts";
 import { WouldBlockError } from "../../replication/mod.ts";
 import { FilterScan } from "./filter_scan.ts";
@@ -254,7 +254,9 @@ class PartitionSource {
     const { broker, topic: { topicId }, unpacking } = this.#options;
     const spec = { offset, count, maxBytes: this.#maxBytes, topicId };
     const { isNonBlocking } = this;
-    const fetched = unpacking.readInTurn(() => broker.fetch(this.#name, { ...spec, isNonBlocking }));
+    const fetched = unpacking.readInTurn(() =>
+      broker.fetch(this.#name, { ...spec, isNonBlocking })
+    );
     const found: FetchedMessages = await fetched.catch(async (error) => {
       // It takes two requests. Whoever comes back gets their result, or their failure.
       if (error instanceof WouldBlockError) {

@@ -50,7 +50,12 @@ async function readAll(
   // So small that each batch must wait for the one before it.
   const unpacking = new TightDecompression(clock, 1);
   const reader = new MergedReader({
-    ...{ broker, places, isBackward, filter, turns, topic: { name: "logs", topicId } },
+    broker,
+    places,
+    isBackward,
+    filter,
+    turns,
+    topic: { name: "logs", topicId },
     unpacking,
   });
   const values: string[] = [];
@@ -79,12 +84,13 @@ Deno.test("MergedReader lets its caller stop among many aborted messages", async
   const clock = new RealClock();
   const { turns } = testBudgets(clock);
   const reader = new MergedReader({
-    ...{ broker, topic: { name: "t", topicId: "" }, places: new Map([[0, 0]]), isBackward: false },
-    ...{
-      filter: null,
-      turns,
-      unpacking: new DecompressionBudget(clock),
-    },
+    broker,
+    topic: { name: "t", topicId: "" },
+    places: new Map([[0, 0]]),
+    isBackward: false,
+    filter: null,
+    turns,
+    unpacking: new DecompressionBudget(clock),
   });
   assert.equal((await reader.next())!.found, null);
   assert.ok(reader.places.get(0)! > 0);
@@ -168,7 +174,10 @@ Deno.test("MergedReader looks only at a few long messages at once, however short
   for (const isBackward of [false, true]) {
     let looks = 0;
     const reader = new MergedReader({
-      ...{ broker, isBackward, turns, topic: { name: "logs", topicId } },
+      broker,
+      isBackward,
+      turns,
+      topic: { name: "logs", topicId },
       places: new Map([[0, isBackward ? messages.length : 0]]),
       *filter() {
         yield;
@@ -195,7 +204,11 @@ Deno.test("MergedReader names messages that can't be read, in their place", asyn
   const { turns } = testBudgets(clock);
   const placesOf = async (isBackward: boolean) => {
     const reader = new MergedReader({
-      ...{ broker, isBackward, turns, topic: { name: "logs", topicId }, filter: null },
+      broker,
+      isBackward,
+      turns,
+      topic: { name: "logs", topicId },
+      filter: null,
       places: new Map([[0, isBackward ? 6 : 0]]),
       unpacking: new DecompressionBudget(clock),
     });
@@ -215,7 +228,11 @@ Deno.test("MergedReader.forget() drops what was read ahead, and no message", asy
   const clock = new RealClock();
   const { turns } = testBudgets(clock);
   const reader = new MergedReader({
-    ...{ broker, isBackward: false, turns, topic: { name: "logs", topicId }, filter: null },
+    broker,
+    isBackward: false,
+    turns,
+    topic: { name: "logs", topicId },
+    filter: null,
     places: new Map([[0, 0], [1, 0]]),
     unpacking: new DecompressionBudget(clock),
   });

@@ -17,10 +17,10 @@ import { bytesOf, Message, messageOf, NewMessage } from "./message_json.ts";
 import type { HttpParts } from "./open_http.ts";
 import {
   endsOf,
+  formatPageCursor,
+  pagePositionsAt,
   parsePageCursor,
   partitionsOf,
-  pagePositionsAt,
-  formatPageCursor,
   type Selection,
 } from "./page_cursor.ts";
 import { HttpError } from "./problems.ts";
@@ -121,7 +121,10 @@ const tags = ["Messages"];
 const path = "/v1/topics/{topic}/messages";
 
 const readMessages = createRoute({
-  ...{ tags, method: "get", path, summary: "Read messages" },
+  tags,
+  method: "get",
+  path,
+  summary: "Read messages",
   description: "Without `offset`, `time`, `after` or `before`: the newest ones. " +
     "A filter looks at a limited number of messages: read on from `after` until `isEnd`.",
   request: { params: TopicPath, query: MessagesQuery },
@@ -129,7 +132,10 @@ const readMessages = createRoute({
 });
 
 const followMessages = createRoute({
-  ...{ tags, method: "get", path: `${path}/live`, summary: "Follow new messages" },
+  tags,
+  method: "get",
+  path: `${path}/live`,
+  summary: "Follow new messages",
   description:
     "Server-sent events, each with a `Message`. Its id is the place behind the message: " +
     "browsers send it when they connect again, and go on there. Without a start: only new messages.",
@@ -145,7 +151,10 @@ const followMessages = createRoute({
 });
 
 const postMessages = createRoute({
-  ...{ tags, method: "post", path, summary: "Append messages" },
+  tags,
+  method: "post",
+  path,
+  summary: "Append messages",
   description: "The answer comes when a majority of the replicas has them on disk. " +
     `A body in JSON is one message, or an array of them. Each line of \`${LINES_TYPE}\` is the value ` +
     "of a message, whatever is in it, and is stored while others may still come. " +
@@ -180,7 +189,9 @@ export function messageRoutes(parts: HttpParts): App {
     const broker = context.var.access.broker();
     const bytesMax = takeBytes(session.client, context.req.raw.signal);
     const reading = await beginReading(parts, context.env, {
-      ...{ broker, query, topic: context.req.valid("param").topic },
+      broker,
+      query,
+      topic: context.req.valid("param").topic,
       aheadBytesMax: bytesMax,
     });
     return context.json(
@@ -277,7 +288,10 @@ async function beginReading(
   const isBackward = !isLive && after === undefined && offset === undefined && time === undefined;
   const filter = filterOf(query);
   const reader = new MergedReader({
-    ...{ broker, isBackward, places: selection.places, topic },
+    broker,
+    isBackward,
+    places: selection.places,
+    topic,
     filter,
     turns: budgets.turns,
     unpacking: parts.unpacking,
@@ -285,7 +299,10 @@ async function beginReading(
     ...(aheadBytesMax && { aheadBytesMax }),
   });
   return {
-    ...{ isBackward, reader, selection, topic },
+    isBackward,
+    reader,
+    selection,
+    topic,
     scanMsMax: filter === null ? Infinity : SCAN_MS_MAX,
   };
 }

@@ -11,9 +11,9 @@ import {
   type ClusterOverview,
   type NodeStatus,
   OLD_TRANSACTION_MS,
-  tieredStorageLines,
   problemsOf,
   RESTORED_NOTE,
+  tieredStorageLines,
   transactionProblems,
   verificationLines,
 } from "../../reports/mod.ts";
@@ -142,7 +142,10 @@ const tags = ["Cluster"];
 const path = "/v1/nodes/{id}";
 
 const getCluster = createRoute({
-  ...{ tags, method: "get", path: "/v1/cluster", summary: "An overview of the cluster" },
+  tags,
+  method: "get",
+  path: "/v1/cluster",
+  summary: "An overview of the cluster",
   responses: { 200: jsonOf(Cluster, "Its nodes, newest segments and problems"), ...PROBLEMS },
 });
 
@@ -166,19 +169,28 @@ const getLocalNode = createRoute({
 });
 
 const listNodes = createRoute({
-  ...{ tags, method: "get", path: "/v1/nodes", summary: "List nodes" },
+  tags,
+  method: "get",
+  path: "/v1/nodes",
+  summary: "List nodes",
   request: { query: PageQuery },
   responses: { 200: jsonOf(NodePage, "A page"), ...PROBLEMS },
 });
 
 const getNode = createRoute({
-  ...{ tags, method: "get", path, summary: "Describe a node" },
+  tags,
+  method: "get",
+  path,
+  summary: "Describe a node",
   request: { params: NodePath },
   responses: { 200: jsonOf(Node, "The node"), ...PROBLEMS },
 });
 
 const removeNode = createRoute({
-  ...{ tags, method: "delete", path, summary: "Remove a node from the cluster" },
+  tags,
+  method: "delete",
+  path,
+  summary: "Remove a node from the cluster",
   description: "Other nodes take over what it has, then it leaves. " +
     "With `acceptLoss` a node that never returns is given up, and with it what only it may have.",
   request: {
@@ -237,7 +249,8 @@ export function nodeRoutes(): App {
       broker.overview(),
       lookAt(broker, listener),
     ]);
-    const { partitions, recent, segments, topics, troubled, unhealthyCount, urgentCount } = overview;
+    const { partitions, recent, segments, topics, troubled, unhealthyCount, urgentCount } =
+      overview;
     const problems = problemsOf({
       asked,
       statuses: statuses.values(),
@@ -264,10 +277,16 @@ export function nodeRoutes(): App {
       servedBy: asked.id,
       expectedNodes: overview.expectedNodes,
       nodes: nodes.map((node) => nodeOf(node, statuses.get(node.id))),
-      ...{ topicCount: topics, partitionCount: partitions, segmentCount: segments, problems },
+      topicCount: topics,
+      partitionCount: partitions,
+      segmentCount: segments,
+      problems,
       backup: backupLine([...statuses.values()]),
       backgroundJobs: [...statuses.values()].sort((a, b) => a.id - b.id).flatMap(jobsOf),
-      tieredStorage: [...verificationLines([...statuses.values()]), ...tieredStorageLines(asked.tieredStorage)],
+      tieredStorage: [
+        ...verificationLines([...statuses.values()]),
+        ...tieredStorageLines(asked.tieredStorage),
+      ],
       segments: recent.map(segmentsOf),
     }, 200);
   });
@@ -370,7 +389,10 @@ function segmentsOf(
     topic: partition.topic.name,
     partition: partition.index,
     segments: segments.map(({ count, isSealing, leader, number, replicas }) => ({
-      ...{ number, leader, replicas: [...replicas], messages: count },
+      number,
+      leader,
+      replicas: [...replicas],
+      messages: count,
       state: count !== null ? "sealed" : isSealing ? "sealing" : "open",
     })),
   };

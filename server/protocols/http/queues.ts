@@ -149,7 +149,9 @@ export const PendingMessage = z.object({
 export type PendingMessage = z.infer<typeof PendingMessage>;
 
 /** The first of them. */
-export const PendingMessages = z.object({ jobs: z.array(PendingMessage) }).openapi("PendingMessages");
+export const PendingMessages = z.object({ jobs: z.array(PendingMessage) }).openapi(
+  "PendingMessages",
+);
 export type PendingMessages = z.infer<typeof PendingMessages>;
 
 /** The path of a queue. */
@@ -168,26 +170,38 @@ const tags = ["Queues"];
 const path = QUEUE_PATH, params = QueueParams;
 
 const listQueues = createRoute({
-  ...{ tags, method: "get", path: "/v1/queues", summary: "List queues by topic and name" },
+  tags,
+  method: "get",
+  path: "/v1/queues",
+  summary: "List queues by topic and name",
   request: { query: PageQuery },
   responses: { 200: jsonOf(QueuePage, "A page"), ...PROBLEMS },
 });
 
 const getQueue = createRoute({
-  ...{ tags, method: "get", path, summary: "Describe a queue" },
+  tags,
+  method: "get",
+  path,
+  summary: "Describe a queue",
   request: { params },
   responses: { 200: jsonOf(QueueDetails, "The queue"), ...PROBLEMS },
 });
 
 const putQueue = createRoute({
-  ...{ tags, method: "put", path, summary: "Create a queue, or change its settings" },
+  tags,
+  method: "put",
+  path,
+  summary: "Create a queue, or change its settings",
   description: "Queues of the same name on other topics have the same settings.",
   request: { params, body: { required: true, ...contentOf(only({ settings: SettingChanges })) } },
   responses: { 200: jsonOf(QueueDetails, "The queue"), ...PROBLEMS },
 });
 
 const deleteQueue = createRoute({
-  ...{ tags, method: "delete", path, summary: "Delete a queue" },
+  tags,
+  method: "delete",
+  path,
+  summary: "Delete a queue",
   description:
     "The topic keeps its messages. Workers get `unknownQueue` until PUT creates the queue again.",
   request: { params },
@@ -195,7 +209,10 @@ const deleteQueue = createRoute({
 });
 
 const take = createRoute({
-  ...{ tags, method: "post", path: `${path}/take`, summary: "Take messages for a time" },
+  tags,
+  method: "post",
+  path: `${path}/take`,
+  summary: "Take messages for a time",
   description:
     "Creates the queue, unless it was deleted or the topic has `auto.create.queues.enable=false`.",
   request: {
@@ -220,7 +237,10 @@ function acknowledgeRoute<
   { more, summary }: { summary: string; more: More },
 ) {
   return createRoute({
-    ...{ tags, method: "post", path: `${path}/${action}`, summary },
+    tags,
+    method: "post",
+    path: `${path}/${action}`,
+    summary,
     request: { params, body: { required: true, ...contentOf(only({ receipts, ...more })) } },
     responses: { 200: jsonOf(JobResults, "A result for each, once it is on disk"), ...PROBLEMS },
   });
@@ -247,7 +267,9 @@ const extend = acknowledgeRoute("extend", {
 });
 
 const redriveMessages = createRoute({
-  ...{ tags, method: "post", path: `${path}/redrive` },
+  tags,
+  method: "post",
+  path: `${path}/redrive`,
   summary: "Send dead letters back",
   description:
     "Their messages wait again, in this queue only. One that was deleted is appended again.",
@@ -256,7 +278,10 @@ const redriveMessages = createRoute({
 });
 
 const listJobs = createRoute({
-  ...{ tags, method: "get", path: `${path}/jobs`, summary: "Show jobs that aren't finished" },
+  tags,
+  method: "get",
+  path: `${path}/jobs`,
+  summary: "Show jobs that aren't finished",
   description: "The first ten of each state. Of hundreds of delayed ones, most are only counted.",
   request: {
     params,
@@ -268,7 +293,9 @@ const listJobs = createRoute({
 });
 
 const decide = createRoute({
-  ...{ tags, method: "post", path: `${path}/jobs/{partition}/{offset}/{action}` },
+  tags,
+  method: "post",
+  path: `${path}/jobs/{partition}/{offset}/{action}`,
   summary: "Release such a job, or put it aside",
   description:
     "Needs no receipt. `release`: it is due at once. `reject`: it goes to the dead letters.",
@@ -354,8 +381,13 @@ function addWorkerRoutes(app: App): void {
     const closed = context.req.raw.signal;
     const holder = queues.newLeaseHolder();
     const taken = await queues.take({
-      ...{ queue: name.queue, topics: [{ topic: name.topic, partitions: null }] },
-      ...{ count, holder, isPortable: true, leaseMs, waitMs },
+      queue: name.queue,
+      topics: [{ topic: name.topic, partitions: null }],
+      count,
+      holder,
+      isPortable: true,
+      leaseMs,
+      waitMs,
       worker: worker ?? client.connection.remote,
       // Workers that wait reserve nothing: there may be thousands.
       bytesMax: () => pageBytes(client.budgets.responses),
@@ -467,7 +499,16 @@ function numbersOf(report: QueueNumbers): Pick<Queue, keyof typeof numbers> {
   const { dead, deadLetters, delayed, dying, isFull, lost, problem, retried, taken, waiting } =
     report;
   return {
-    ...{ waiting, taken, delayed, dying, deadLetters, retried, dead, lost, isFull, problem },
+    waiting,
+    taken,
+    delayed,
+    dying,
+    deadLetters,
+    retried,
+    dead,
+    lost,
+    isFull,
+    problem,
     oldestTime: timeText(report.oldestMs ?? -1),
   };
 }

@@ -25,17 +25,17 @@ const ReplicationChange = only({
 const ROUTE = { tags: ["Topics"], path: "/v1/topics/{topic}/replication" };
 
 const getReplication = createRoute({
-  ...{
-    ...ROUTE,
-    method: "get",
-    summary: "Show the replication factor",
-  },
+  ...ROUTE,
+  method: "get",
+  summary: "Show the replication factor",
   request: { params: TopicPath },
   responses: { 200: jsonOf(Replication, "The replication"), ...PROBLEMS },
 });
 
 const setReplication = createRoute({
-  ...{ ...ROUTE, method: "put", summary: "Change the replication factor" },
+  ...ROUTE,
+  method: "put",
+  summary: "Change the replication factor",
   request: { params: TopicPath, body: { required: true, ...contentOf(ReplicationChange) } },
   responses: {
     204: { description: "Segments follow in the background, on nodes that the cluster chooses" },

@@ -2,7 +2,9 @@ import assert from "node:assert/strict";
 import { isNodeName, rejectionOf } from "./request_guard.ts";
 
 const OPTIONS = {
-  ...{ isLocal: false, isOpen: true, loginOrigin: null },
+  isLocal: false,
+  isOpen: true,
+  loginOrigin: null,
   ownNames: ["logs.example.com"],
 };
 

@@ -20,7 +20,9 @@ export const count: z.ZodInt = z.int().min(0);
 export const time: z.ZodISODateTime = z.iso.datetime();
 
 /** Where a message was stored. */
-export const MessagePosition = z.object({ partition: count, offset: count }).openapi("MessagePosition");
+export const MessagePosition = z.object({ partition: count, offset: count }).openapi(
+  "MessagePosition",
+);
 export type MessagePosition = z.infer<typeof MessagePosition>;
 
 /** Where the lines of a stream were stored. Messages of others may be between them. */

@@ -35,19 +35,28 @@ const tags = ["Session"];
 const path = "/v1/session";
 
 const getSession = createRoute({
-  ...{ tags, method: "get", path, summary: "Who am I?" },
+  tags,
+  method: "get",
+  path,
+  summary: "Who am I?",
   responses: { 200: jsonOf(Session, "Who sends this request"), ...PROBLEMS },
 });
 
 const logIn = createRoute({
-  ...{ tags, method: "post", path, summary: "Log in with a cookie" },
+  tags,
+  method: "post",
+  path,
+  summary: "Log in with a cookie",
   description: "For browsers. Programs send `Authorization: Basic` with each request.",
   request: { body: { required: true, ...contentOf(Login) } },
   responses: { 200: jsonOf(Session, "Who has logged in"), ...PROBLEMS },
 });
 
 const logOut = createRoute({
-  ...{ tags, method: "delete", path, summary: "Log out" },
+  tags,
+  method: "delete",
+  path,
+  summary: "Log out",
   responses: { 204: { description: "The browser deletes the cookie" }, ...PROBLEMS },
 });
 

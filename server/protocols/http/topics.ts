@@ -127,19 +127,28 @@ const DeletionQuery = z.object({
 const tags = ["Topics"];
 
 const listTopics = createRoute({
-  ...{ tags, method: "get", path: "/v1/topics", summary: "List topics by name" },
+  tags,
+  method: "get",
+  path: "/v1/topics",
+  summary: "List topics by name",
   request: { query: PageQuery },
   responses: { 200: jsonOf(TopicPage, "A page"), ...PROBLEMS },
 });
 
 const getTopic = createRoute({
-  ...{ tags, method: "get", path: "/v1/topics/{topic}", summary: "Describe a topic" },
+  tags,
+  method: "get",
+  path: "/v1/topics/{topic}",
+  summary: "Describe a topic",
   request: { params: TopicPath },
   responses: { 200: jsonOf(TopicDetails, "The topic"), ...PROBLEMS },
 });
 
 const createTopic = createRoute({
-  ...{ tags, method: "post", path: "/v1/topics", summary: "Create a topic" },
+  tags,
+  method: "post",
+  path: "/v1/topics",
+  summary: "Create a topic",
   request: { body: { required: true, ...contentOf(NewTopic) } },
   responses: {
     201: jsonOf(
@@ -151,24 +160,28 @@ const createTopic = createRoute({
 });
 
 const changeTopic = createRoute({
-  ...{ tags, method: "patch", path: "/v1/topics/{topic}", summary: "Change a topic" },
+  tags,
+  method: "patch",
+  path: "/v1/topics/{topic}",
+  summary: "Change a topic",
   request: { params: TopicPath, body: { required: true, ...contentOf(TopicChange) } },
   responses: { 200: jsonOf(TopicDetails, "The topic"), ...PROBLEMS },
 });
 
 const deleteTopic = createRoute({
-  ...{ tags, method: "delete", path: "/v1/topics/{topic}", summary: "Delete a topic" },
+  tags,
+  method: "delete",
+  path: "/v1/topics/{topic}",
+  summary: "Delete a topic",
   request: { params: TopicPath, query: TopicIdQuery },
   responses: { 204: { description: "It is gone, with all messages" }, ...PROBLEMS },
 });
 
 const deleteMessages = createRoute({
-  ...{
-    tags,
-    method: "delete",
-    path: "/v1/topics/{topic}/messages",
-    summary: "Delete old messages",
-  },
+  tags,
+  method: "delete",
+  path: "/v1/topics/{topic}/messages",
+  summary: "Delete old messages",
   request: { params: TopicPath, query: DeletionQuery },
   responses: { 200: jsonOf(TopicDetails, "The topic with what is left"), ...PROBLEMS },
 });
@@ -267,7 +280,10 @@ function topicOf(selected: SelectedTopic, stored: StoredBytes): Topic {
   const sum = (of: (row: PartitionRow) => number | null) =>
     rows.map(of).reduce((a, b) => a === null || b === null ? null : a + b, 0);
   return {
-    ...{ name, id: topicId, partitionCount: partitions.length, replicationFactor },
+    name,
+    id: topicId,
+    partitionCount: partitions.length,
+    replicationFactor,
     leaders: [...new Set(rows.map((row) => row.leader_node))],
     fsync: settings["fsync"] ?? null,
     messages: sum(({ first_offset: first, next_offset: next }) => next && next - first),
@@ -290,7 +306,8 @@ function partitionsOf({ description, rows }: SelectedTopic, stored: StoredBytes)
     const { leader = null, liveReplicas = [], replicas = [] } =
       description.partitions[row.partition] ?? {};
     return {
-      ...{ partition: row.partition, leader },
+      partition: row.partition,
+      leader,
       replicas: [...replicas],
       liveReplicas: [...liveReplicas],
       firstOffset: row.first_offset,

@@ -12,9 +12,9 @@ import { BatchWriter } from "../../records/mod.ts";
 import { parsePartitionName, partitionName } from "../../metadata/mod.ts";
 import {
   type AppendParts,
+  encodeHttpBatch,
   keyReusedError,
   mustHaveValidHeaders,
-  encodeHttpBatch,
   partitionFor,
 } from "./appends.ts";
 import { GroupName } from "./groups.ts";
@@ -99,7 +99,10 @@ const tags = ["Transactions"];
 const path = "/v1/transactions";
 
 const commitTransaction = createRoute({
-  ...{ tags, method: "post", path, summary: "Write and move all or nothing" },
+  tags,
+  method: "post",
+  path,
+  summary: "Write and move all or nothing",
   description: "Appends messages to any topics, and moves a group, all or nothing. " +
     "If the group isn't at `from`, the answer is 409 with the code `positionMoved`, and nothing is written.",
   request: {
@@ -116,13 +119,19 @@ const commitTransaction = createRoute({
 });
 
 const listTransactions = createRoute({
-  ...{ tags, method: "get", path, summary: "List open transactions" },
+  tags,
+  method: "get",
+  path,
+  summary: "List open transactions",
   description: "The oldest 1,000, the oldest first, and who waits because of them.",
   responses: { 200: jsonOf(TransactionList, "The transactions"), ...PROBLEMS },
 });
 
 const abortTransaction = createRoute({
-  ...{ tags, method: "delete", path: `${path}/{producerId}`, summary: "Abort an open transaction" },
+  tags,
+  method: "delete",
+  path: `${path}/{producerId}`,
+  summary: "Abort an open transaction",
   description: "Its messages are never read, and its producer is fenced.",
   request: {
     params: z.object({

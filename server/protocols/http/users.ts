@@ -6,9 +6,9 @@
 
 import { createRoute, z } from "@hono/zod-openapi";
 import {
+  type AclBinding as GrantedAcl,
   OPERATIONS,
   RESOURCES,
-  type AclBinding as GrantedAcl,
   type UserReport,
 } from "../../common/mod.ts";
 import type { Broker } from "../../broker/mod.ts";
@@ -72,20 +72,29 @@ const tags = ["Users"];
 const path = "/v1/users/{name}";
 
 const listUsers = createRoute({
-  ...{ tags, method: "get", path: "/v1/users", summary: "List users by name" },
+  tags,
+  method: "get",
+  path: "/v1/users",
+  summary: "List users by name",
   description: "`anonymous` stands for everybody who hasn't logged in.",
   request: { query: PageQuery },
   responses: { 200: jsonOf(UserPage, "A page"), ...PROBLEMS },
 });
 
 const getUser = createRoute({
-  ...{ tags, method: "get", path, summary: "Describe a user" },
+  tags,
+  method: "get",
+  path,
+  summary: "Describe a user",
   request: { params: UserPath },
   responses: { 200: jsonOf(User, "The user"), ...PROBLEMS },
 });
 
 const putUser = createRoute({
-  ...{ tags, method: "put", path, summary: "Create or change a user" },
+  tags,
+  method: "put",
+  path,
+  summary: "Create or change a user",
   description: "What is missing in the body stays as it is. A new password logs the user out. " +
     "With `If-None-Match: *` there must be no such user yet.",
   request: {
@@ -97,13 +106,19 @@ const putUser = createRoute({
 });
 
 const deleteUser = createRoute({
-  ...{ tags, method: "delete", path, summary: "Remove a user with its rights" },
+  tags,
+  method: "delete",
+  path,
+  summary: "Remove a user with its rights",
   request: { params: UserPath },
   responses: { 204: { description: "It is gone, and logged out" }, ...PROBLEMS },
 });
 
 const alterAcls = createRoute({
-  ...{ tags, method: "post", path: `${path}/rights`, summary: "Grant and revoke rights" },
+  tags,
+  method: "post",
+  path: `${path}/rights`,
+  summary: "Grant and revoke rights",
   request: { params: UserPath, body: { required: true, ...contentOf(AclChange) } },
   responses: { 200: jsonOf(User, "The user"), ...PROBLEMS },
 });

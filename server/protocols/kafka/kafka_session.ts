@@ -26,7 +26,7 @@ import {
 } from "../mod.ts";
 import type { Call, Handler, KafkaParts } from "./apis/api.ts";
 import { PartitionNames } from "./apis/names.ts";
-import { batchBytesMax, isStored, recordOmitted, refusal, acksZeroError } from "./apis/produce.ts";
+import { acksZeroError, batchBytesMax, isStored, recordOmitted, refusal } from "./apis/produce.ts";
 import { SaslLogin } from "./apis/sasl_login.ts";
 import { type NodeShareSessions, ShareSessions } from "./apis/share_sessions.ts";
 import { type ApiSchema, atOnce, ERROR_CODES, lengthOf, type Steps } from "./codec/mod.ts";

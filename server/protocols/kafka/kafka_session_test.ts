@@ -492,7 +492,10 @@ Deno.test("KafkaSession gives the room for long requests back when groups count 
   broker.groups.join = (_, request) => (held.resolve(request.held!), joined.promise);
   const client = new TestClient(broker, { longRequests, maxFrameBytes: headroomBytes });
   const answer = client.ask("JoinGroup", 3, {
-    ...{ groupId: "g", sessionTimeoutMs: 10_000, memberId: "", protocolType: "consumer" },
+    groupId: "g",
+    sessionTimeoutMs: 10_000,
+    memberId: "",
+    protocolType: "consumer",
     protocols: [{ name: "range", metadata: new Uint8Array(LONG_REQUEST_BYTES_MIN) }],
   });
   const { bytes, onCounted } = await held.promise;

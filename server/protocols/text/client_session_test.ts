@@ -94,8 +94,10 @@ Deno.test("ClientSession handles adjacent requests together, and responds in one
     connection.requests("PUT a 1", "PUT a 2", "PUT b 3", "PUT a 4", "GET a", "GET a", "GET b")
   );
   assert.deepEqual(broker.calls, [
-    ...["append a 1|2|4", "append b 3"],
-    ...["take a 2", "take b 1"],
+    "append a 1|2|4",
+    "append b 3",
+    "take a 2",
+    "take b 1",
   ]);
   assert.deepEqual(connection.responses, ["OK", "OK", "OK", "OK", "OK 1", "OK 2", "OK 3"]);
   assert.equal(connection.writes, 1);

@@ -4,7 +4,7 @@ import { silentLogger } from "../../../world/mod.ts";
 import { RealRandom } from "../../../world/real/mod.ts";
 import { SeededRandom, SimClock } from "../../../tests/sim/world/mod.ts";
 import { unavailableBroker } from "../../broker/mod.ts";
-import { Passwords, LoginThrottle } from "../../common/mod.ts";
+import { LoginThrottle, Passwords } from "../../common/mod.ts";
 import { UserTable } from "../../metadata/mod.ts";
 import { type Access, AccessControl } from "../../auth/mod.ts";
 import { ClientConnection } from "../mod.ts";

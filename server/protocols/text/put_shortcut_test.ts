@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { RequestWriter } from "../../../client/wire/mod.ts";
 import { batchOf, DiskFullError } from "../../../storage/mod.ts";
 import { type Broker, unavailableBroker } from "../../broker/mod.ts";
-import type { BatchWaiter, FetchedMessages, DataWait } from "../../partitions/mod.ts";
+import type { BatchWaiter, DataWait, FetchedMessages } from "../../partitions/mod.ts";
 import { ClientConnection, type SessionBudgets } from "../mod.ts";
 import { ClientSession } from "./client_session.ts";
 import { FakeConnection, sessionOptions, StillClock } from "../../../tests/helpers/text/mod.ts";
@@ -60,7 +60,8 @@ async function turn(): Promise<void> {
 
 /** A session of a connection that can do without promises. */
 function open(
-  { headroomBytes = Infinity, ...budgets }: Partial<SessionBudgets> & { headroomBytes?: number } = {},
+  { headroomBytes = Infinity, ...budgets }: Partial<SessionBudgets> & { headroomBytes?: number } =
+    {},
 ) {
   const broker = new SlowBroker();
   const connection = Object.assign(new FakeConnection(), { isDirect: true, headroomBytes });

@@ -31,7 +31,8 @@ export async function mustHaveSpaceToReturn(parts: CopySpaceParts, bytes: number
   const { measure, nodeId, store } = parts;
   const free = (await measure?.())?.freeBytes ?? Infinity;
   const usedBytes = store.stats.fileBytes - store.unusedBytes;
-  const needed = bytes + Math.max(REHYDRATION_FREE_SPACE.bytes, Math.ceil(REHYDRATION_FREE_SPACE.share * usedBytes));
+  const needed = bytes +
+    Math.max(REHYDRATION_FREE_SPACE.bytes, Math.ceil(REHYDRATION_FREE_SPACE.share * usedBytes));
   if (free >= needed) return;
   throw new UnavailableError(
     `the disk of node ${nodeId} has ${free} bytes free, and takes a segment that the bucket has only with ${needed}`,

@@ -249,7 +249,10 @@ export class Replicas {
   }
 
   /** For its appends. ⛔ Checks again when the records are durable: a fence may have come meanwhile. */
-  responseTo({ followed, from, replica }: StreamedAppend, extent: ReplicaExtent): ReplicateResponse {
+  responseTo(
+    { followed, from, replica }: StreamedAppend,
+    extent: ReplicaExtent,
+  ): ReplicateResponse {
     try {
       const isKnown = followed === this.#followedNow() && replica.log?.certain === true;
       if (!isKnown && !this.#mayFollow(from, replica)) return "refused";

@@ -34,7 +34,10 @@ Deno.test("settleUncertain() asks until the cluster answers, and writes the unce
   const settled = settleUncertain({
     nodeId: 1,
     fences: {
-      ...{ isCertain: true, hasUnclearedPowerLoss: true, isWritten: false, wasSynced: true },
+      isCertain: true,
+      hasUnclearedPowerLoss: true,
+      isWritten: false,
+      wasSynced: true,
       renew: () => Promise.resolve(void renewals++),
     },
     metadata: {

@@ -269,7 +269,8 @@ export class BatchAppender {
     const marker = new RecordBatchBuilder(0);
     // The segment's largest time stays that of a message: a search by time must find one.
     marker.addBatch(encodeMarker(end, { offset, timestampMs, leaderEpoch, crc32c }), {
-      ...{ messages: 1, isBlank: true },
+      messages: 1,
+      isBlank: true,
       timestampMs: writer.timestampMsMax,
     });
     return writer.appendStep(record, marker);

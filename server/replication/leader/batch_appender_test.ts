@@ -225,7 +225,8 @@ const endOf = (transaction: bigint) => (
 
 const joins = (transaction: bigint) => () => Promise.resolve(transaction);
 const noJoin = () => assert.fail("the coordinator is asked");
-const undecidedAt = (writer: SegmentWriter) => writer.committed.control.transactions.firstUnstableOffset;
+const undecidedAt = (writer: SegmentWriter) =>
+  writer.committed.control.transactions.firstUnstableOffset;
 
 Deno.test("BatchAppender asks the coordinator for a transaction's first batch only", async () => {
   const { append, batches, clock, writer } = await setUp();

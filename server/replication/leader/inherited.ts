@@ -6,7 +6,12 @@
 
 import { Backoff, sleep } from "../../../world/mod.ts";
 import { errorCodeOf, REQUEST_TIMEOUT_MS, UnavailableError } from "../../common/mod.ts";
-import { isOffloaded, type PartitionInfo, type SegmentInfo, segmentOf } from "../../metadata/mod.ts";
+import {
+  isOffloaded,
+  type PartitionInfo,
+  type SegmentInfo,
+  segmentOf,
+} from "../../metadata/mod.ts";
 import {
   BoundedLog,
   mustBeStored,

@@ -69,7 +69,10 @@ export class LeadershipChecks {
     }
     if (isAlone()) return ANSWERED;
     // The question before it may be lost, or the network slow: it doesn't wait for that one beyond its first look.
-    const question: PendingLeadershipCheck = new PendingLeadershipCheck(clock, () => this.#send(question));
+    const question: PendingLeadershipCheck = new PendingLeadershipCheck(
+      clock,
+      () => this.#send(question),
+    );
     if (this.#unanswered === 0 && this.#pause === null) clock.soon(() => this.#send(question));
     this.#askers = 1;
     return this.#next = question;

@@ -8,8 +8,8 @@
 import type { Log } from "../../../storage/mod.ts";
 import { assert, type Clock, sleep } from "../../../world/mod.ts";
 import {
-  logStartOffsetOf,
   hasAppendTime,
+  logStartOffsetOf,
   openSegmentOf,
   parsePartitionName,
   type PartitionInfo,

@@ -17,8 +17,8 @@ import {
 } from "../../../world/mod.ts";
 import type {
   ReplicaExtent,
-  ReplicateResponse,
   ReplicateListener,
+  ReplicateResponse,
   StreamedBatch,
   StreamTarget,
 } from "../follower/mod.ts";
@@ -70,7 +70,13 @@ export class ReplicaStreams {
   ): void {
     this.#feeds = nodes.map((node) =>
       new ReplicaFeed({
-        ...{ clock, link, node, onCommitUnpropagated, target, turn, writer },
+        clock,
+        link,
+        node,
+        onCommitUnpropagated,
+        target,
+        turn,
+        writer,
         random,
         tail: this.#tail,
         window: windowOf(node),

@@ -38,7 +38,8 @@ function feedOf({ committed, connected, log, onDurable, probe, send, ...parts }:
       acknowledge: (_node, position) => onDurable(position),
     },
     link: {
-      ...{ connected, probe },
+      connected,
+      probe,
       send: (_node, _target, streamed, listener) =>
         send(streamed, (answer) => listener.onResponse(answer)),
     },
@@ -294,7 +295,10 @@ Deno.test("ReplicaFeed has only so much on its way to a node, however many segme
       Promise.resolve({ ...batch, firstPosition, firstOffset: 0, isContinued: false });
     return feedOf({
       log: fake<Log>({ endPosition: 5, read }),
-      ...{ tail, clock, turn, window },
+      tail,
+      clock,
+      turn,
+      window,
       connected: () => null,
       probe: () => Promise.resolve({ end: 0, durable: 0 }),
       send: ({ position, batch: { bytes, count } }, onResponse) => {

@@ -168,7 +168,8 @@ function firstVisible({ deleteRecordsOffset, segments }: PartitionInfo): number 
   const isVisible = ({ baseOffset, count }: SegmentInfo) =>
     count === null || baseOffset + count > deleteRecordsOffset;
   // Without hidden entries it is the first one, even if that is empty.
-  return (segments[0]!.baseOffset < deleteRecordsOffset ? segments.find(isVisible) : segments[0])!.number;
+  return (segments[0]!.baseOffset < deleteRecordsOffset ? segments.find(isVisible) : segments[0])!
+    .number;
 }
 
 /**

@@ -10,8 +10,8 @@ import type { BackgroundJob } from "../../common/mod.ts";
 import type { ValueBatches } from "../../records/mod.ts";
 import type { Metadata, PartitionInfo } from "../../metadata/mod.ts";
 import type {
-  ReplicateResponse,
   ReplicateListener,
+  ReplicateResponse,
   StreamedBatch,
   StreamTarget,
 } from "../follower/mod.ts";

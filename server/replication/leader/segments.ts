@@ -26,11 +26,11 @@ import {
 } from "../../metadata/mod.ts";
 import type { Fences, Replicas } from "../follower/mod.ts";
 import { ValueBatches } from "../../records/mod.ts";
-import { requestRecovery, earliestWallMs, OpenSegment } from "./open_segment.ts";
+import { earliestWallMs, OpenSegment, requestRecovery } from "./open_segment.ts";
 import {
+  DELETED_CHECKS_MIN,
   entryBytesOf,
   firstRetained,
-  DELETED_CHECKS_MIN,
   isBelowLogStart,
   isSealedByAge,
   isSealedBySize,
@@ -114,7 +114,10 @@ export class Segments {
   #isStopped = false;
   readonly metrics: Metrics = [
     defineMetrics({
-      walrus_leader_partitions: gauge("Partitions that this node leads.", () => this.leaderSegmentCount),
+      walrus_leader_partitions: gauge(
+        "Partitions that this node leads.",
+        () => this.leaderSegmentCount,
+      ),
       walrus_leader_lease_valid: gauge(
         "1 if this node holds the lease that it needs to accept writes as a leader.",
         () => this.#context.leases.isValid,
@@ -273,7 +276,9 @@ export class Segments {
       this.#led.delete(name);
       if (led.number === open.number || !led.isSealedHere) this.#noteTaken(name, led);
       led.end("its seal was begun elsewhere");
-      if (led.writer.isDiskLagging && !this.#unanswered?.isDiskLagging) this.#unanswered = led.writer;
+      if (led.writer.isDiskLagging && !this.#unanswered?.isDiskLagging) {
+        this.#unanswered = led.writer;
+      }
       // The writer may have appended after this node learned of the seal.
       this.replicas.recheck(partition, led.number);
     }
@@ -569,7 +574,9 @@ export class Segments {
     const { events, metadata } = this.#context;
     const partition = metadata.state.partitions.get(target.partition);
     const open = partition && openSegmentOf(partition);
-    if (open?.number !== target.segment || !this.#isOwnedLocally(open) || this.#fences.has(target)) return;
+    if (
+      open?.number !== target.segment || !this.#isOwnedLocally(open) || this.#fences.has(target)
+    ) return;
     const length = segment.writer.log.endPosition;
     emitterOf(events, target)?.({ kind: "openWriter", length });
   }

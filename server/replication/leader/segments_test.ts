@@ -364,7 +364,8 @@ Deno.test("Segments.check() seals some at a time, and those that get stuck don't
   const { clock, segments } = lone;
   lone.isStuck = () => true;
   const checked = segments.check({ isMisplaced: () => true, nextLeaderOf: () => null });
-  const sealing = () => [...segments.allLeaderSegments.values()].filter((each) => each.isSealedHere).length;
+  const sealing = () =>
+    [...segments.allLeaderSegments.values()].filter((each) => each.isSealedHere).length;
   await clock.runFor(100);
   assert.equal(sealing(), 128);
   await clock.settle(checked);

@@ -265,7 +265,8 @@ export class Failover {
   #maybeForgetFailures(isAlive: (node: number) => boolean): boolean {
     const { declaredLost, nodes } = this.#parts.metadata.state;
     const now = [...nodes.values()]
-      .map(({ id, nodeEpoch }) => `${id} ${nodeEpoch} ${isAlive(id)} ${declaredLost.has(id)}`).join();
+      .map(({ id, nodeEpoch }) => `${id} ${nodeEpoch} ${isAlive(id)} ${declaredLost.has(id)}`)
+      .join();
     if (now === this.#nodes) return false;
     this.#nodes = now;
     this.#failures.clear();

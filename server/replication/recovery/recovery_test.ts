@@ -35,7 +35,8 @@ function answer(node: number, length: number, isCertain = true) {
 /** Decides for replicas 1, 2 and 3, unless others are given. */
 function judged(
   answers: ReturnType<typeof answer>[],
-  { replicas = [1, 2, 3], declaredLost = [] }: { replicas?: number[]; declaredLost?: number[] } = {},
+  { replicas = [1, 2, 3], declaredLost = [] }: { replicas?: number[]; declaredLost?: number[] } =
+    {},
 ) {
   return decideSeal(answers, { replicas, permanentlyLost: new Set(declaredLost) });
 }
@@ -315,7 +316,10 @@ Deno.test("recoverSegment() takes what is undecided only from a replica of the s
     };
     await recoveryOf(metadata, link, new SimClock());
     const { aborted, firstUnstableOffset } = state.partitions.get("t")!;
-    assert.deepEqual([firstUnstableOffset, aborted.length], transactions === null ? [0, 1] : [4, 0]);
+    assert.deepEqual(
+      [firstUnstableOffset, aborted.length],
+      transactions === null ? [0, 1] : [4, 0],
+    );
   }
 });
 

@@ -67,7 +67,9 @@ export const NO_TRANSACTIONS: TransactionSummary = {
 
 /** What the partition's open segment begins with. */
 export function inheritedTransactions({ firstUnstableOffset }: PartitionInfo): TransactionSummary {
-  return firstUnstableOffset === null ? NO_TRANSACTIONS : { ...NO_TRANSACTIONS, firstUnstableOffset };
+  return firstUnstableOffset === null
+    ? NO_TRANSACTIONS
+    : { ...NO_TRANSACTIONS, firstUnstableOffset };
 }
 
 /** One byte where there are no transactions. */

@@ -58,7 +58,10 @@ export async function withOpenNode<T>(
   return await inFolder(async (folder) => {
     const [raftPort, clientPort] = findFreePorts(2) as [number, number];
     const node = new LocalNode({
-      ...{ nodeId: 1, dataDir: `${folder}/node`, raftPort, clientPort },
+      nodeId: 1,
+      dataDir: `${folder}/node`,
+      raftPort,
+      clientPort,
       environment: settingsOf(options),
       onLine: options.onLine,
     });

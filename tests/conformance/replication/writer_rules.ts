@@ -137,7 +137,8 @@ export function take(model: Model, event: EventOf<"take">): void {
   let offset = event.offset;
   for (const record of event.records) {
     while (
-      at >= 0 && offset >= partition.segments[at]!.base + partition.segments[at]!.committedMessageCount
+      at >= 0 &&
+      offset >= partition.segments[at]!.base + partition.segments[at]!.committedMessageCount
     ) {
       if (++at >= partition.segments.length) at = -1;
     }

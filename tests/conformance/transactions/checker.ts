@@ -6,7 +6,11 @@
  */
 
 import type { PartitionWithEpoch } from "../../../server/common/mod.ts";
-import { type OffsetRecord, INTERNAL_OFFSETS_TOPIC, decodeEntry } from "../../../server/features/groups/offsets/mod.ts";
+import {
+  decodeEntry,
+  INTERNAL_OFFSETS_TOPIC,
+  type OffsetRecord,
+} from "../../../server/features/groups/offsets/mod.ts";
 import { decodeBatchHeader, isAbortMarker, messagesOf } from "../../../server/records/mod.ts";
 import { type SegmentEvent, stepIn } from "../../../server/replication/segment/mod.ts";
 import {
@@ -55,7 +59,11 @@ export class TransactionChecker {
     const steps: Placed[] = [];
     const reader = new RecordReader(event.batch.bytes);
     for (let { position } = event; reader.next(); position += reader.positions) {
-      for (const step of event.partition === INTERNAL_OFFSETS_TOPIC ? entriesIn(reader) : stepsIn(reader)) {
+      for (
+        const step of event.partition === INTERNAL_OFFSETS_TOPIC
+          ? entriesIn(reader)
+          : stepsIn(reader)
+      ) {
         const place = { position, isCut: false };
         const isCommitted = () =>
           !place.isCut && place.position < (segment.seal?.length ?? segment.committed);
@@ -136,7 +144,10 @@ function stepOfEntry(entry: OffsetRecord): Step | null {
     : TransactionalId.decode(name, { state: entry.state, changes: [] });
   const { marker, offsets, partitions, producer, state, transaction } = id.saved;
   return {
-    ...{ kind: "id", name, transaction, ...marker ?? producer },
+    kind: "id",
+    name,
+    transaction,
+    ...marker ?? producer,
     state: id.isIdle ? "idle" : state as IdEntry["state"],
     isCommit: state === "empty" || state === "open" ? null : state.startsWith("commit"),
     partitions: [...partitions.values()].map(bornName),

@@ -3,8 +3,15 @@ import { type IdEntry, type Step, TransactionRules } from "./rules.ts";
 
 const producer = { producerId: 7n, epoch: 0 };
 const id = (more: Partial<IdEntry>): Step => ({
-  ...{ kind: "id", name: "x", state: "open", ...producer, transaction: 5n },
-  ...{ partitions: ["a"], isCommit: null, pending: [], ...more },
+  kind: "id",
+  name: "x",
+  state: "open",
+  ...producer,
+  transaction: 5n,
+  partitions: ["a"],
+  isCommit: null,
+  pending: [],
+  ...more,
 });
 const OPEN = id({ pending: ["in g"] });
 const COMMIT = id({ state: "committing", isCommit: true });

@@ -9,7 +9,11 @@
 
 import { beginWithSnapshot } from "../../../raft/mod.ts";
 import { encodeManifest } from "../../../server/features/backup/mod.ts";
-import { bootstrapCluster, IdentityFile, newIdentity } from "../../../server/cluster/membership/identity.ts";
+import {
+  bootstrapCluster,
+  IdentityFile,
+  newIdentity,
+} from "../../../server/cluster/membership/identity.ts";
 import {
   encodeSnapshot,
   foldedRange,
@@ -124,9 +128,17 @@ function historyOf(
       : 7 * (offloaded + held - at) / held;
     const sealedMs = Math.round(wallMs - ageDays * DAY_MS);
     return offloadedSegment({
-      ...{ number: at + 1, generation: 0, leader: 1, baseOffset: AGED_FIRST_OFFSET + at * count },
-      ...{ count, length: count, bytes, sealedMs, timestampMsMax: sealedMs },
-      ...{ abortedFrom: null, sha256 },
+      number: at + 1,
+      generation: 0,
+      leader: 1,
+      baseOffset: AGED_FIRST_OFFSET + at * count,
+      count,
+      length: count,
+      bytes,
+      sealedMs,
+      timestampMsMax: sealedMs,
+      abortedFrom: null,
+      sha256,
     }, clusterId);
   });
 }
@@ -142,8 +154,13 @@ export async function writeAgedNode(
   const clusterId = identity.clusterId!;
   const aged = agedMetadata({ ...options, clusterId, wallMs: Math.round(clock.wallMs()) });
   aged.state.nodes.set(1, {
-    ...{ id: 1, incarnation: identity.incarnation, nodeEpoch: "" },
-    ...{ raftHost: "", raftPort: 0, clientHost: "", clientPort: 0 },
+    id: 1,
+    incarnation: identity.incarnation,
+    nodeEpoch: "",
+    raftHost: "",
+    raftPort: 0,
+    clientHost: "",
+    clientPort: 0,
   });
   const snapshot = encodeSnapshot(aged.state);
   const store = await openLogStore({ ...world, crc: options.crc32c ?? crc32cByTables }, {});

@@ -31,11 +31,11 @@ import { assignBatch, decodeBatchHeader } from "../../../server/records/mod.ts";
 import { ANSWERED, type LeadershipCheck } from "../../../server/replication/mod.ts";
 import { parsePartitionName, TOPIC_SETTINGS } from "../../../server/metadata/mod.ts";
 import type {
-  EpochEnd,
-  FetchSpec,
-  FetchedMessages,
   DataWait,
   DataWaitTarget,
+  EpochEnd,
+  FetchedMessages,
+  FetchSpec,
   TimedOffset,
 } from "../../../server/partitions/mod.ts";
 

@@ -73,7 +73,8 @@ export function keyedBatch(
   ));
   const producer = { producerId, producerEpoch: epoch, baseSequence: sequence };
   const plain = encodeBatch(messages, {
-    ...{ leaderEpoch: -1, crc32c: crc32cByTables },
+    leaderEpoch: -1,
+    crc32c: crc32cByTables,
     producer: producerId < 0n ? undefined : producer,
   });
   const records = compressRecords(codec, plain.subarray(BATCH_HEADER_BYTES));

@@ -7,7 +7,7 @@
 import { silentLogger } from "../../../world/mod.ts";
 import { RealClock, RealRandom } from "../../../world/real/mod.ts";
 import type { Broker } from "../../../server/broker/mod.ts";
-import { Passwords, RejectedError, LoginThrottle } from "../../../server/common/mod.ts";
+import { LoginThrottle, Passwords, RejectedError } from "../../../server/common/mod.ts";
 import { type Change, MetadataState } from "../../../server/metadata/mod.ts";
 import { UserAdmin } from "../../../server/broker/mod.ts";
 import { AccessControl } from "../../../server/auth/mod.ts";

@@ -182,7 +182,8 @@ export class BackedUpSite extends Site {
     const site = new RestoredSite({
       random: this.random.fork(`restore ${this.restores.whole + this.restores.partial}`),
       shape: { ...this.shape, nodes },
-      ...{ history, onLine: this.#onLine && ((line) => this.#onLine!(`restored: ${line}`)) },
+      history,
+      onLine: this.#onLine && ((line) => this.#onLine!(`restored: ${line}`)),
     }, { objects, folder, dateErrorMs, wallMs: this.clock.wallMs() + laterMs });
     try {
       return await this.#restoreAt(site, options, vanished);
@@ -216,7 +217,8 @@ export class BackedUpSite extends Site {
     const holes = await site.restore(plan);
     const mayHaveHoles = vanished.size > 0 && sinceMs === 0;
     if (holes > 0 && !mayHaveHoles) site.fail(`${wanted.name} has ${holes} holes`);
-    const isWhole = !moment.partitions.some(({ isUnresponsive }) => isUnresponsive) && !mayHaveHoles;
+    const isWhole = !moment.partitions.some(({ isUnresponsive }) => isUnresponsive) &&
+      !mayHaveHoles;
     const seen = await look(site, this.history, { mayHaveHoles });
     // The bucket's clock tells the beginning of its present step.
     const { dateStepMs } = this.bucket, { modifiedMs } = site.bucket.objects.get(wanted.name)!;

@@ -14,7 +14,10 @@
 
 import type { ClusterBroker } from "../../../server/broker/mod.ts";
 import { errorCodeOf, type NodeConfig } from "../../../server/common/mod.ts";
-import { INTERNAL_OFFSETS_TOPIC, offsetsTopicSettingsOf } from "../../../server/features/groups/offsets/mod.ts";
+import {
+  INTERNAL_OFFSETS_TOPIC,
+  offsetsTopicSettingsOf,
+} from "../../../server/features/groups/offsets/mod.ts";
 import { NOBODY } from "../../../server/features/groups/mod.ts";
 import { type Message, MessageReader } from "../../../server/records/mod.ts";
 import { partitionName } from "../../../server/metadata/mod.ts";
@@ -107,7 +110,9 @@ export class Clients {
     const local = hasLocalRetention ? { "local.retention.bytes": "0" } : {};
     const compact = { "cleanup.policy": "compact", "delete.retention.ms": "2000" };
     const attempts = { "share.delivery.count.limit": "1000" };
-    const cursors = offsetsTopicSettingsOf({ maxSegmentBytes: shape.maxSegmentBytes } as NodeConfig);
+    const cursors = offsetsTopicSettingsOf(
+      { maxSegmentBytes: shape.maxSegmentBytes } as NodeConfig,
+    );
     await Promise.all([
       register(ORDERS, 1, local),
       register("copies", 2, { "retention.ms": `${DAY_MS}`, ...local }),
@@ -367,9 +372,16 @@ export async function take(
   { count, holder }: { holder: string; count: number },
 ): Promise<number[]> {
   const taken = await queues.take({
-    ...{ queue: QUEUE.queue, topics: [{ topic: ORDERS, partitions: null }], holder, worker: "" },
-    ...{ count, isPortable: true, bytesMax: () => 100_000, leaseMs: LEASE_MS },
-    ...{ waitMs: 0, signals: [] },
+    queue: QUEUE.queue,
+    topics: [{ topic: ORDERS, partitions: null }],
+    holder,
+    worker: "",
+    count,
+    isPortable: true,
+    bytesMax: () => 100_000,
+    leaseMs: LEASE_MS,
+    waitMs: 0,
+    signals: [],
   });
   return taken.flatMap(({ spans }) => spans)
     .flatMap(({ end, first }) => Array.from({ length: end - first }, (_, at) => first + at));

@@ -121,7 +121,10 @@ class HarmedSite extends BackedUpSite {
         `check says "${this.backupProblems()}": ${JSON.stringify(this.backup)}`,
       );
     }
-    assert.ok(await this.restore({ sinceMs: sinceMs(this.backup.backupLagMs) }), "no restore point");
+    assert.ok(
+      await this.restore({ sinceMs: sinceMs(this.backup.backupLagMs) }),
+      "no restore point",
+    );
     return true;
   }
 

@@ -7,7 +7,10 @@
 
 import assert from "node:assert/strict";
 import type { ClusterBroker } from "../../../server/broker/mod.ts";
-import { parseRestorePointName, parseSegmentObjectName } from "../../../server/features/backup/mod.ts";
+import {
+  parseRestorePointName,
+  parseSegmentObjectName,
+} from "../../../server/features/backup/mod.ts";
 import type { BucketBounds } from "../../../server/common/mod.ts";
 import { messagesOf } from "../../../server/records/mod.ts";
 import { isFolded, lastNumberOf } from "../../../server/metadata/mod.ts";
@@ -39,7 +42,9 @@ async function folding(
   { keepMs = 400, ...bounds }: Partial<BucketBounds> & { keepMs?: number } = {},
 ) {
   const cluster = await setUp(seed, "", {
-    ...{ nodes: 1, maxSegmentEntries: 4, bucket: { everyMs: EVERY_MS, keepMs } },
+    nodes: 1,
+    maxSegmentEntries: 4,
+    bucket: { everyMs: EVERY_MS, keepMs },
     bucketBounds: { foldEntriesMin: 2, manifestSegmentsMax: 4, ...bounds },
   });
   const { bucket, clock, machines, partition, shape } = cluster, machine = machines[0]!;
@@ -63,7 +68,13 @@ async function folding(
   let keys = 0;
   await change({ "local.retention.bytes": "0" });
   return {
-    ...{ ...cluster, call, change, entries, machine, named, until },
+    ...cluster,
+    call,
+    change,
+    entries,
+    machine,
+    named,
+    until,
     plan: (atMs?: number) => clock.settle(plan(atMs)),
     /** Appends whole segments. The time of a message is 1000 plus its key. */
     async fill(segments: number) {

@@ -9,8 +9,8 @@ import { BatchWriter, type Message, messagesOf } from "../../../server/records/m
 import type { BatchProducer } from "../../../server/records/mod.ts";
 import {
   type Command,
-  logStartOffsetOf,
   isInternal,
+  logStartOffsetOf,
   type MetadataState,
 } from "../../../server/metadata/mod.ts";
 import { DELIVER_AFTER } from "../../../server/features/queues/mod.ts";
@@ -97,7 +97,9 @@ export class BucketHistory {
       const headers = [["number", number], ...dueMs ? [[DELIVER_AFTER, dueMs]] : []];
       const value = `${content.writer} ${input} ${"x".repeat(number * 7 % 40)}`;
       const message = {
-        ...{ offset, timestampMs, key: key === undefined ? null : ENCODER.encode(key) },
+        offset,
+        timestampMs,
+        key: key === undefined ? null : ENCODER.encode(key),
         value: isTombstone ? null : ENCODER.encode(value),
         headers: headers.map(([name, value]) => (
           { name: `${name}`, value: ENCODER.encode(`${value}`) }

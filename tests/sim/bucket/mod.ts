@@ -42,7 +42,13 @@ export async function simulateBucket(
   const onFailure = (message: string) => site.fail(message);
   const operator = new Operator({ clock, transcript, machines, onFailure });
   const nemesis = new Nemesis({
-    ...{ clock, network, random: random.fork("faults"), shape, transcript, machines, operator },
+    clock,
+    network,
+    random: random.fork("faults"),
+    shape,
+    transcript,
+    machines,
+    operator,
     isWhole: () => findPartialReplica(machines) === null,
   });
   site.onMessage = (method, from, to) => nemesis.onMessage(method, from, to);
@@ -78,10 +84,14 @@ export async function simulateBucket(
     site.end();
   }
   return {
-    ...{ seed, problems: site.problems, refusal: null, digest: transcript.digest },
+    seed,
+    problems: site.problems,
+    refusal: null,
+    digest: transcript.digest,
     simulatedMs: clock.nowMs(),
     acknowledged: history.sent.filter(({ doneMs }) => doneMs < Infinity).length,
-    ...{ swaps: history.truth.swaps, trimmed: history.truth.trimmed },
+    swaps: history.truth.swaps,
+    trimmed: history.truth.trimmed,
     deleted: history.truth.deleted,
     faults: { ...Object.fromEntries(nemesis.counts), ...faults.counts },
     reached: reachedBy(site, aging),

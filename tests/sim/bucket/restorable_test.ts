@@ -1,6 +1,6 @@
 /**
  * "The backup is fine" means that its newest restore point can be restored: rules 12 and 13 of spec/DESIGN.md, "The
- * bucket", and a full bucket. Each test plays one situation. `damage_test.ts` mixes them at random.
+ * bucket", and a full bucket. Each test plays one situation. `corruption_test.ts` mixes them at random.
  *
  * @module
  */
@@ -11,7 +11,12 @@ import { reducedTailName } from "../../../server/features/backup/names.ts";
 import type { BucketBounds } from "../../../server/common/mod.ts";
 import { messagesOf } from "../../../server/records/mod.ts";
 import { CLAIMS_MAX, isOffloaded } from "../../../server/metadata/mod.ts";
-import { Backup, planRestore, readCommitted, wantedOf } from "../../../server/features/backup/restore/mod.ts";
+import {
+  Backup,
+  planRestore,
+  readCommitted,
+  wantedOf,
+} from "../../../server/features/backup/restore/mod.ts";
 import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
 import { keyedBatch } from "../../helpers/records/mod.ts";
 import { forgedSegment } from "../../helpers/world/forged_objects.ts";
@@ -78,7 +83,10 @@ class Cluster extends Site {
   /** Waits for a cycle that began after the call. */
   backedUp(): Promise<void> {
     const sinceMs = this.clock.nowMs();
-    return this.until("a backup", () => this.backup.backupLagMs < this.clock.nowMs() - sinceMs - 10);
+    return this.until(
+      "a backup",
+      () => this.backup.backupLagMs < this.clock.nowMs() - sinceMs - 10,
+    );
   }
 
   /** Waits for a verification that began after the call, and has found no damage. */

@@ -8,7 +8,10 @@
  */
 
 import assert from "node:assert/strict";
-import { parseRestorePointName, parseSegmentObjectName } from "../../../server/features/backup/mod.ts";
+import {
+  parseRestorePointName,
+  parseSegmentObjectName,
+} from "../../../server/features/backup/mod.ts";
 import type { BucketBounds } from "../../../server/common/mod.ts";
 import { INTERNAL_OFFSETS_TOPIC } from "../../../server/features/groups/offsets/mod.ts";
 import { isOffloaded } from "../../../server/metadata/mod.ts";
@@ -40,7 +43,10 @@ class Play extends BackedUpSite {
       random,
       shape: {
         ...drawBucketShape(random.fork("shape"), "briefBucket"),
-        ...{ maxSegmentEntries: 8, clockRates: [], keyBytes: 1e6, raftSnapshotEntries: 10_000 },
+        maxSegmentEntries: 8,
+        clockRates: [],
+        keyBytes: 1e6,
+        raftSnapshotEntries: 10_000,
         bucket: { everyMs: EVERY_MS, keepMs: 600 },
         bucketBounds: { cycleMsMax: NEVER_MS, sweepEveryMs: NEVER_MS, blockBytes: 300, ...bounds },
       },

@@ -36,7 +36,10 @@ export function drawBucketShape(random: SeededRandom, scenario: BucketScenarioNa
   const drawn = drawShape(random, { scenario: "briefTransactions" });
   const nodes = isBrief ? 3 : random.pick([3, 3, 4]);
   const shape: Shape = {
-    ...{ ...drawn, nodes, faultPhaseMs, storage: LIGHT_STORAGE },
+    ...drawn,
+    nodes,
+    faultPhaseMs,
+    storage: LIGHT_STORAGE,
     maxSegmentEntries: random.pick([6, 10, 25]),
     monitorCheckMs: 300,
     thinkMsMax: 200,

@@ -86,8 +86,14 @@ export class Site {
     }
     const bucket = { store: (host: string) => this.bucket.store(cloneOf ? `clone ${host}` : host) };
     const environment: MachineEnvironment = {
-      ...{ bucket, clock, network, transcript, onFailure: (message) => this.fail(message) },
-      ...{ onSpecEvent: () => {}, onBytes: (...all) => this.#onBytes(...all), onDisk: () => {} },
+      bucket,
+      clock,
+      network,
+      transcript,
+      onFailure: (message) => this.fail(message),
+      onSpecEvent: () => {},
+      onBytes: (...all) => this.#onBytes(...all),
+      onDisk: () => {},
       bucketCode: { Backup: steppedBackup((step) => this.onStep(step)) },
       ...options,
     };

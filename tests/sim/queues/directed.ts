@@ -9,7 +9,11 @@ import type { Broker } from "../../../server/broker/mod.ts";
 import { parseSettings } from "../../../server/common/mod.ts";
 import { BatchWriter } from "../../../server/records/mod.ts";
 import { openSegmentOf } from "../../../server/metadata/mod.ts";
-import { type Acknowledgement, DELIVER_AFTER, GROUP_SETTINGS } from "../../../server/features/queues/mod.ts";
+import {
+  type Acknowledgement,
+  DELIVER_AFTER,
+  GROUP_SETTINGS,
+} from "../../../server/features/queues/mod.ts";
 import { crc32cByTables } from "../../../storage/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { startedCluster } from "../directed_cluster.ts";
@@ -50,7 +54,9 @@ export async function setUp(seed: string, settings = "", shape: Partial<Shape> =
     return call((broker) => broker.openAppends().append("t", batch));
   };
   return {
-    ...{ ...cluster, call, partition },
+    ...cluster,
+    call,
+    partition,
     /** Appends one message as a Kafka producer does: no header is validated. */
     produce: ({ headers = {}, timestampMs = clock.wallMs() }: Produced, name = "t") => {
       const writer = new BatchWriter(), value = ENCODER.encode("job");
@@ -72,20 +78,16 @@ export async function setUp(seed: string, settings = "", shape: Partial<Shape> =
     take: async (holder: string, count = 100, queue = "q", waitMs = 0) => {
       const taken = await call(({ queues }) =>
         queues.take({
-          ...{
-            queue,
-            topics: [{ topic: "t", partitions: null }],
-            holder,
-            count,
-            worker: holder,
-          },
-          ...{
-            isPortable: true,
-            bytesMax: () => 100_000,
-            leaseMs: HOUR_MS,
-            waitMs,
-            signals: [],
-          },
+          queue,
+          topics: [{ topic: "t", partitions: null }],
+          holder,
+          count,
+          worker: holder,
+          isPortable: true,
+          bytesMax: () => 100_000,
+          leaseMs: HOUR_MS,
+          waitMs,
+          signals: [],
         })
       );
       return taken.flatMap(({ spans }) => spans)

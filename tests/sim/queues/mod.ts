@@ -9,7 +9,11 @@ import type { Broker } from "../../../server/broker/mod.ts";
 import { parseSettings, withLimit } from "../../../server/common/mod.ts";
 import { BatchWriter, messagesOf } from "../../../server/records/mod.ts";
 import { parsePartitionName, partitionName } from "../../../server/metadata/mod.ts";
-import { type Acknowledgement, GROUP_SETTINGS, type Taken } from "../../../server/features/queues/mod.ts";
+import {
+  type Acknowledgement,
+  GROUP_SETTINGS,
+  type Taken,
+} from "../../../server/features/queues/mod.ts";
 import type { TraceEvent } from "../../../server/replication/segment/mod.ts";
 import { crc32cByTables } from "../../../storage/mod.ts";
 import { sleep } from "../../../world/mod.ts";
@@ -267,8 +271,16 @@ export class QueueLoad {
 
 function wantedOf({ queue, topic }: typeof WORK, holder: string) {
   return {
-    ...{ queue, topics: [{ topic, partitions: null }], holder, worker: "", isPortable: true },
-    ...{ count: 1, bytesMax: () => 10_000, leaseMs: null, waitMs: 300, signals: [] },
+    queue,
+    topics: [{ topic, partitions: null }],
+    holder,
+    worker: "",
+    isPortable: true,
+    count: 1,
+    bytesMax: () => 10_000,
+    leaseMs: null,
+    waitMs: 300,
+    signals: [],
   };
 }
 

@@ -286,8 +286,11 @@ export class StoreSimulation {
     const disk = this.drive.mount();
     const { crc = crc32cByTables } = this.#options;
     const seen = await this.#until(verifyClosedStore({
-      ...{ disk, clock: this.clock, crc },
-      ...{ limits: this.#limits, bootId: `boot ${this.#boot}` },
+      disk,
+      clock: this.clock,
+      crc,
+      limits: this.#limits,
+      bootId: `boot ${this.#boot}`,
     }));
     await this.#until(disk.close());
     return seen;

@@ -149,7 +149,8 @@ export class Caller {
     const { index: partitionIndex, topic: name } = parsePartitionName(partition);
     const { offset } = await this.call(`${which} of ${partition}`, "any", async (client) => {
       const { topics } = await client.ask("ListOffsets", 6, {
-        ...{ replicaId: -1, isolationLevel: which === "stable" ? 1 : 0 },
+        replicaId: -1,
+        isolationLevel: which === "stable" ? 1 : 0,
         topics: [{
           name,
           partitions: [{ partitionIndex, timestamp: which === "first" ? -2 : -1 }],

@@ -113,8 +113,11 @@ export class Copier {
       "join",
       (client) =>
         client.ask("JoinGroup", 5, {
-          ...{ ...group, memberId: "", protocolType: "consumer" },
-          ...{ sessionTimeoutMs: SESSION_MS, rebalanceTimeoutMs: 1000 },
+          ...group,
+          memberId: "",
+          protocolType: "consumer",
+          sessionTimeoutMs: SESSION_MS,
+          rebalanceTimeoutMs: 1000,
           protocols: [{ name: "any", metadata: new Uint8Array(0) }],
         }),
     );
@@ -219,7 +222,9 @@ export class Copier {
     const send = async (client: SimKafkaClient, records: Uint8Array, at: number) => {
       if (at > 0) await sleep(this.#parts.clock, this.#random.between(0, 4));
       const { responses } = await client.ask("Produce", this.#isOldProtocol ? 9 : 12, {
-        ...{ transactionalId: this.#transactionalId, acks: -1, timeoutMs: 5000 },
+        transactionalId: this.#transactionalId,
+        acks: -1,
+        timeoutMs: 5000,
         topicData: [{ name, partitionData: [{ index, records }] }],
       });
       return responses[0]!.partitionResponses[0]!;
@@ -255,7 +260,9 @@ export class Copier {
     );
     await this.#coordinate(`send position ${committedOffset}`, async (client) => {
       const { topics } = await client.ask("TxnOffsetCommit", this.#isOldProtocol ? 3 : 5, {
-        ...{ ...request, memberId: this.#member.memberId, groupInstanceId: "only" },
+        ...request,
+        memberId: this.#member.memberId,
+        groupInstanceId: "only",
         generationIdOrMemberEpoch: this.#member.generationId,
         topics: [{
           name,

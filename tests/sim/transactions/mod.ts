@@ -187,7 +187,9 @@ export class TransactionLoad {
       const before = this.#stableEnds.get(partition) ?? 0;
       const lastStableOffset = await caller.offset(partition, "stable");
       if (lastStableOffset < before) {
-        this.#parts.onFailure(`the stable end of ${partition} is ${lastStableOffset}, and was ${before}`);
+        this.#parts.onFailure(
+          `the stable end of ${partition} is ${lastStableOffset}, and was ${before}`,
+        );
       }
       this.#stableEnds.set(partition, lastStableOffset);
       if (random.chance(0.2)) caller.close("any");

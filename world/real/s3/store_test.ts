@@ -113,8 +113,14 @@ const BEGUN = good("<R><UploadId>id</UploadId></R>");
 Deno.test("S3Store repeats what may pass, and gives up after four attempts", async () => {
   const busy = refusal(503, "SlowDown");
   await using s3 = scripted([
-    ...[busy, refusal(409, "ConditionalRequestConflict"), refusal(400, "BadDigest"), good()],
-    ...[busy, busy, busy, busy],
+    busy,
+    refusal(409, "ConditionalRequestConflict"),
+    refusal(400, "BadDigest"),
+    good(),
+    busy,
+    busy,
+    busy,
+    busy,
     refusal(403, "AccessDenied", "Ask &quot;them&#34;"),
   ]);
   await s3.store.put("a", ONE);
@@ -228,10 +234,21 @@ Deno.test("S3Store says where nobody answers", async () => {
 Deno.test("S3Store doesn't take the status 200 for a success (rule 11)", async () => {
   const failed = refusal(200, "InvalidPart");
   await using s3 = scripted([
-    ...[BEGUN, good(), good(), failed, good()],
-    ...[BEGUN, good(), good(), good("  "), sized(2), good()],
+    BEGUN,
+    good(),
+    good(),
     failed,
-    ...[good("  "), sized(3), sized(2)],
+    good(),
+    BEGUN,
+    good(),
+    good(),
+    good("  "),
+    sized(2),
+    good(),
+    failed,
+    good("  "),
+    sized(3),
+    sized(2),
   ], { partBytes: 2 });
   await assert.rejects(s3.store.put("a", new Uint8Array(3)), /200 InvalidPart/);
   assert.match(`${s3.requests[4]!.method} ${s3.requests[4]!.url}`, /^DELETE .*uploadId=id$/);
@@ -244,7 +261,9 @@ Deno.test("S3Store does without the headers that a server refuses", async () => 
   await using s3 = scripted([
     refusal(501, "NotImplemented", "Header 'x-amz-checksum-crc32c' not implemented"),
     refusal(501, "NotImplemented", "A header implies what is not implemented"),
-    ...[good("", { status: 404 }), page(""), good()],
+    good("", { status: 404 }),
+    page(""),
+    good(),
     sized(1),
   ]);
   await s3.store.put("a", ONE, { isCreateOnly: true });

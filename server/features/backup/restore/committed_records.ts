@@ -12,11 +12,11 @@ import type { TransactionNumber } from "../../../common/mod.ts";
 import { addGap } from "../../compaction/cleaner.ts";
 import {
   type BatchReader,
+  filterBatch,
   isAbortMarker,
   isTransactionalBatch,
   plainBatch,
   producerIdOf,
-  filterBatch,
 } from "../../../records/mod.ts";
 import { lastNumberOf } from "../../../metadata/mod.ts";
 import { stepIn } from "../../../replication/segment/mod.ts";
@@ -34,7 +34,10 @@ export interface CommittedRecords extends RecordBatch {
  */
 export async function readCommitted(
   plan: RestorePlan,
-  { deleteRecordsOffset = 0, segments }: { segments: readonly SegmentToRestore[]; deleteRecordsOffset?: number },
+  { deleteRecordsOffset = 0, segments }: {
+    segments: readonly SegmentToRestore[];
+    deleteRecordsOffset?: number;
+  },
   take: (records: CommittedRecords) => void | Promise<void>,
 ): Promise<void> {
   const { backup: { crc32c }, coordinator, records } = plan;

@@ -10,15 +10,15 @@ import type { Crc32c, RecordBatch } from "../../../../storage/mod.ts";
 import type { Clock, Random } from "../../../../world/mod.ts";
 import type { TransactionNumber } from "../../../common/mod.ts";
 import {
-  type StoredOffset,
-  type OffsetTable,
-  encodeOffsetKey,
-  encodeIdKey,
-  encodePosition,
   APPEND_BATCH_MESSAGES,
+  encodeIdKey,
+  encodeOffsetKey,
+  encodePosition,
   GROUP_ITSELF,
   type Move,
+  type OffsetTable,
   type PartitionIdentity,
+  type StoredOffset,
 } from "../../groups/offsets/mod.ts";
 import { KeyedMessages, ValueBatches } from "../../../records/mod.ts";
 import { TransactionalId } from "../../transactions/transactional_id.ts";

@@ -137,7 +137,9 @@ export function logsLeftInBucket({ backup, partitions }: RestorePlan, clock: Clo
   const state = { partitions: new Map(partitions.map(({ info }) => [info.name, info])) };
   const { crc32c, store } = backup;
   return bucketReadsOf({
-    ...{ store, crc32c, clock },
+    store,
+    crc32c,
+    clock,
     outcomes: null,
     metadata: () => state,
     waitMsMax: WAIT_MS_MAX,

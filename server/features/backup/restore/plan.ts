@@ -11,7 +11,7 @@ import { mustBeValidState } from "../restore_point_checks.ts";
 import type { Answer, RestorePoint, RestorePointPartition } from "../restore_point_types.ts";
 import { segmentIdOf } from "../names.ts";
 import { transactionNumber } from "../../../common/mod.ts";
-import { INTERNAL_OFFSETS_TOPIC, OffsetTable, decodeEntry } from "../../groups/offsets/mod.ts";
+import { decodeEntry, INTERNAL_OFFSETS_TOPIC, OffsetTable } from "../../groups/offsets/mod.ts";
 import { messagesOf } from "../../../records/mod.ts";
 import {
   type Change,
@@ -92,7 +92,11 @@ export async function planRestore(
 
 async function planListed(
   backup: Backup,
-  { hasTime, listed, topic }: { listed: ListedRestorePoint; topic: string | undefined; hasTime: boolean },
+  { hasTime, listed, topic }: {
+    listed: ListedRestorePoint;
+    topic: string | undefined;
+    hasTime: boolean;
+  },
 ): Promise<RestorePlan> {
   const { moment, state } = await readMetadata(backup, listed);
   const round = replayRound(state, moment);
@@ -120,8 +124,15 @@ async function planListed(
   await truncateUnknownCommits(partitions, { coordinator, records });
   const bytes = partitions.reduce((sum, planned) => sum + bytesOf(planned), 0);
   return {
-    ...{ backup, moment, records, state, partitions },
-    ...{ cursors, coordinator, lostOffsetsSegments, bytes },
+    backup,
+    moment,
+    records,
+    state,
+    partitions,
+    cursors,
+    coordinator,
+    lostOffsetsSegments,
+    bytes,
   };
 }
 
@@ -142,7 +153,10 @@ export function wantedOf(planned: PlannedPartition): SegmentToRestore[] {
 }
 
 /** All records of one segment. */
-export function segmentToRestore(planned: PlannedPartition, segment: SegmentInfo): SegmentToRestore {
+export function segmentToRestore(
+  planned: PlannedPartition,
+  segment: SegmentInfo,
+): SegmentToRestore {
   return {
     planned,
     segment,
@@ -266,7 +280,9 @@ function keepOnly(state: MetadataState, topic: string): void {
 async function newestSegments(backup: Backup, moment: RestorePoint): Promise<Map<string, number>> {
   const { name, timeMs } = backup.moments.at(-1)!;
   // It may be damaged, and the reason for `--at`.
-  const newest = timeMs === moment.timeMs ? null : await readRestorePoint(backup, name).catch(() => null);
+  const newest = timeMs === moment.timeMs
+    ? null
+    : await readRestorePoint(backup, name).catch(() => null);
   const ends = newest?.partitions.filter(({ second }) =>
     second.segment < WRITABLE_SEGMENT_NUMBER_MAX
   );

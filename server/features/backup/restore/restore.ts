@@ -185,11 +185,18 @@ async function download(
 
 /** Leaves the state with one node. That one registers its addresses and its epoch when it starts, and then leads. */
 function snapshotFor(state: MetadataState, { incarnation, nodeId: id }: Identity): Uint8Array {
-  for (const table of [state.nodes, state.draining, state.declaredLost, state.removed]) table.clear();
+  for (const table of [state.nodes, state.draining, state.declaredLost, state.removed]) {
+    table.clear();
+  }
   for (const node of state.nodeSettings.keys()) if (node !== 0) state.nodeSettings.delete(node);
   state.nodes.set(id, {
-    ...{ id, incarnation, nodeEpoch: "" },
-    ...{ raftHost: "", raftPort: 0, clientHost: "", clientPort: 0 },
+    id,
+    incarnation,
+    nodeEpoch: "",
+    raftHost: "",
+    raftPort: 0,
+    clientHost: "",
+    clientPort: 0,
   });
   state.backup = NEW_BACKUP_HISTORY;
   state.secret = FIRST_SECRET;

@@ -39,7 +39,12 @@ import type { PlacedRecords } from "./backup_records.ts";
 import { type Closing, encodeClosing, restoredQueues } from "./closing_segment.ts";
 import { readCommitted } from "./committed_records.ts";
 import type { Hole } from "./folded_ranges.ts";
-import { type PlannedPartition, type RestorePlan, wantedOf, type SegmentToRestore } from "./plan.ts";
+import {
+  type PlannedPartition,
+  type RestorePlan,
+  type SegmentToRestore,
+  wantedOf,
+} from "./plan.ts";
 import type { RestoredLogs } from "./restored_logs.ts";
 
 /** What all partitions of a restore share. */
@@ -117,7 +122,11 @@ export class RestoredPartition {
       }
     }
     // Holes at the beginning are dropped, so the last segment must tell of the loss.
-    if (this.holes.length > 0) { for (const segment of segments) delete segment.isTruncatedByRestore; }
+    if (this.holes.length > 0) {
+      for (const segment of segments) {
+        delete segment.isTruncatedByRestore;
+      }
+    }
     const isEmpty = (segment: SegmentInfo) => segment.length === 0 || isHole(segment);
     while (segments.length > 0 && isEmpty(segments[0]!)) segments.shift();
   }
@@ -174,10 +183,17 @@ export class RestoredPartition {
     }
     const firstOffset = info.segments[0]?.baseOffset ?? baseOffset;
     info.deleteRecordsOffset = Math.min(info.deleteRecordsOffset, baseOffset);
-    const cursor = Math.max(this.#atFirst?.cursor ?? info.cursor, firstOffset, info.deleteRecordsOffset);
+    const cursor = Math.max(
+      this.#atFirst?.cursor ?? info.cursor,
+      firstOffset,
+      info.deleteRecordsOffset,
+    );
     info.cursor = Math.min(cursor, baseOffset);
     const closing: Closing = {
-      ...{ number, baseOffset, cursor: info.cursor, producers: await this.#producers() },
+      number,
+      baseOffset,
+      cursor: info.cursor,
+      producers: await this.#producers(),
       ...await this.#queues(firstOffset),
       isCommitted: (transaction) => plan.coordinator.isCommitted(transaction),
     };
@@ -213,7 +229,10 @@ export class RestoredPartition {
     const open = this.#add({
       number: nextSegment + 1,
       baseOffset: last === undefined ? endOffset : last.baseOffset + last.count!,
-      ...{ count: null, length: null, bytes: null, sealedMs: 0 },
+      count: null,
+      length: null,
+      bytes: null,
+      sealedMs: 0,
     });
     const aborted = info.aborted.filter(({ segment }) => segment >= segments[0]!.number);
     const { cleanedBefore, purgedBefore, readBefore } = info.compaction;
@@ -224,18 +243,30 @@ export class RestoredPartition {
       purgedBefore: Math.min(purgedBefore, open.baseOffset),
     };
     state.topics.get(info.topic.name)!.partitions[info.index] = {
-      ...{ ...info, aborted, compaction, firstUnstableOffset: null },
+      ...info,
+      aborted,
+      compaction,
+      firstUnstableOffset: null,
     };
   }
 
   #add(fields: Pick<SegmentInfo, "baseOffset" | "count"> & Partial<SegmentInfo>): SegmentInfo {
     const { nodeId, plan, wallMs } = this.#parts, { segments } = this.#info;
     segments.push({
-      ...{ number: (segments.at(-1)?.number ?? 0) + 1, generation: 0, stored: null },
+      number: (segments.at(-1)?.number ?? 0) + 1,
+      generation: 0,
+      stored: null,
       sha256: null,
-      ...{ leader: nodeId, leaderNodeEpoch: "", replicas: plan.state.shared([nodeId]) },
-      ...{ isSealing: false, length: fields.count, bytes: 0, mayHaveLost: false },
-      ...{ sealedMs: wallMs, replicaChanges: 0, timestampMsMax: -1 },
+      leader: nodeId,
+      leaderNodeEpoch: "",
+      replicas: plan.state.shared([nodeId]),
+      isSealing: false,
+      length: fields.count,
+      bytes: 0,
+      mayHaveLost: false,
+      sealedMs: wallMs,
+      replicaChanges: 0,
+      timestampMsMax: -1,
       ...fields,
     });
     return segments.at(-1)!;

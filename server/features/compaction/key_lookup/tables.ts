@@ -15,7 +15,7 @@ import {
   withLimit,
 } from "../../../common/mod.ts";
 import { type Message, UNHELD_BYTES_MAX } from "../../../records/mod.ts";
-import { logStartOffsetOf, isCompacted } from "../../../metadata/mod.ts";
+import { isCompacted, logStartOffsetOf } from "../../../metadata/mod.ts";
 import {
   findWatermarks,
   lastStableOffsetOf,
@@ -119,7 +119,11 @@ export class Tables {
    * @throws {RejectedError} if the topic isn't compacted, has too many keys, or the key is too long.
    * @throws {UnavailableError} while it is still being read.
    */
-  async newest(topic: string, key: Uint8Array, { owner = "" }: Asker = {}): Promise<KeyLookupResult> {
+  async newest(
+    topic: string,
+    key: Uint8Array,
+    { owner = "" }: Asker = {},
+  ): Promise<KeyLookupResult> {
     if (key.length > TABLE_KEY_BYTES_MAX) {
       throw new RejectedError(
         `a table has keys of at most ${TABLE_KEY_BYTES_MAX} bytes, not ${key.length}: read the topic's messages`,

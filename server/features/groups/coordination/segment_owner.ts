@@ -113,7 +113,8 @@ export class SegmentOwner {
    */
   async confirm(): Promise<void> {
     const led = this.#parts.routes.segments.led(this.#parts.topic);
-    const isOwner = led?.number === this.#segment && await led.writer.confirmHighWatermark(() => true);
+    const isOwner = led?.number === this.#segment &&
+      await led.writer.confirmHighWatermark(() => true);
     if (!isOwner) throw this.notOwner();
   }
 

@@ -30,7 +30,9 @@ const SEGMENT_BYTES = 2 * 1024 * 1024;
 const TOMBSTONE_MS = 300_000;
 
 /** The settings of that topic. It has about a quarter more than its newest entries, and its open segment. */
-export function offsetsTopicSettingsOf({ bounds, maxSegmentBytes }: NodeConfig): Record<string, string> {
+export function offsetsTopicSettingsOf(
+  { bounds, maxSegmentBytes }: NodeConfig,
+): Record<string, string> {
   return {
     "cleanup.policy": "compact",
     "segment.bytes": `${Math.min(SEGMENT_BYTES, maxSegmentBytes)}`,
@@ -75,7 +77,9 @@ export class Cursors {
    */
   of(partition: PartitionInfo): Map<string, number> {
     const first = logStartOffsetOf(partition);
-    const cursors = [...this.table.committedOffsetsOf(partition)].sort(([a], [b]) => a < b ? -1 : 1);
+    const cursors = [...this.table.committedOffsetsOf(partition)].sort(([a], [b]) =>
+      a < b ? -1 : 1
+    );
     return new Map(cursors.map(([name, { offset }]) => [name, Math.max(offset, first)]));
   }
 
@@ -133,10 +137,12 @@ export class Cursors {
 
   /** Also empties the table if it may have entries that were lost. Other moves have taken their offsets. */
   async #endOfMoves(): Promise<number> {
-    const end = await findHighWatermark(this.#parts.routes, INTERNAL_OFFSETS_TOPIC).catch((error) => {
-      if (errorCodeOf(error) === "unknownTopic") return 0; // no cursor has moved yet
-      throw error;
-    });
+    const end = await findHighWatermark(this.#parts.routes, INTERNAL_OFFSETS_TOPIC).catch(
+      (error) => {
+        if (errorCodeOf(error) === "unknownTopic") return 0; // no cursor has moved yet
+        throw error;
+      },
+    );
     const segments = this.#topic?.segments ?? [];
     // ⛔ By the next segment's number: a segment that compaction has joined has the number of its first part.
     const afterLoss = segments[segments.findLastIndex(({ mayHaveLost }) => mayHaveLost) + 1];

@@ -91,7 +91,8 @@ export function encodeOffsetKey({ cursor, partition }: OffsetRecordKey): Uint8Ar
 /** Encodes its value. */
 export function encodePosition({ note, offset, storedAt }: Move, owner: string): Uint8Array | null {
   if (offset === null) return null;
-  const flags = (note === null ? 0 : HAS_COMMIT_METADATA) | (storedAt === undefined ? 0 : IS_FROM_TRANSACTION);
+  const flags = (note === null ? 0 : HAS_COMMIT_METADATA) |
+    (storedAt === undefined ? 0 : IS_FROM_TRANSACTION);
   const writer = new ByteWriter().u8(flags).string(owner).u64(offset);
   if (storedAt !== undefined) writer.u64(storedAt);
   if (note !== null) writer.u32(note.leaderEpoch + 1).u64(note.committedMs).string(note.metadata);

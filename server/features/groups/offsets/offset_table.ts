@@ -9,10 +9,10 @@ import { Shares } from "../../../quotas/mod.ts";
 import { shareBytes } from "../../../common/mod.ts";
 import {
   type CommitMetadata,
-  type OffsetRecord,
-  type OffsetRecordKey,
   GROUP_ITSELF,
   type Move,
+  type OffsetRecord,
+  type OffsetRecordKey,
   type PartitionIdentity,
 } from "./offset_record.ts";
 

@@ -15,16 +15,16 @@ import { isRejection, type SegmentOwner } from "../coordination/mod.ts";
 import { KeyedMessages } from "../../../records/mod.ts";
 import { ENTRY_OVERHEAD_BYTES, type StorageQuotas } from "../../../quotas/mod.ts";
 import {
-  type OffsetRecord,
-  type OffsetRecordKey,
   decodeEntry,
   encodeChangeKey,
-  encodeOffsetKey,
   encodeIdKey,
+  encodeOffsetKey,
   encodePosition,
   type Move,
+  type OffsetRecord,
+  type OffsetRecordKey,
 } from "./offset_record.ts";
-import type { StoredOffset, OffsetTable } from "./offset_table.ts";
+import type { OffsetTable, StoredOffset } from "./offset_table.ts";
 
 /** An append of many items ends with the one that reaches so many entries. Twice as many of the longest keys fit into one. */
 export const APPEND_BATCH_MESSAGES = 1000;

@@ -13,7 +13,12 @@
  * @module
  */
 
-import { type Operation, type Resource, resourceText, type AclBinding } from "../../../common/mod.ts";
+import {
+  type AclBinding,
+  type Operation,
+  type Resource,
+  resourceText,
+} from "../../../common/mod.ts";
 import { ANONYMOUS, OPERATIONS } from "../../../metadata/mod.ts";
 import type { Broker } from "../../../broker/mod.ts";
 import type { Decoded, Encodable } from "../codec/mod.ts";

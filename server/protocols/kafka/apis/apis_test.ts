@@ -236,7 +236,9 @@ Deno.test("No request reaches the cluster's own topics, or a partition by anothe
   };
   for (const [name, index] of [["$own", 0], ["t/1", 0], ["t", -1]] as const) {
     const produced = await client.ask("Produce", 9, {
-      ...{ acks: -1, transactionalId: null, timeoutMs: 1000 },
+      acks: -1,
+      transactionalId: null,
+      timeoutMs: 1000,
       topicData: [{ name, partitionData: [{ index, records: producedBatch() }] }],
     });
     const partition = { ...place, partition: index, fetchOffset: 0, partitionMaxBytes: 1000 };
@@ -270,8 +272,13 @@ Deno.test("JoinGroup tells the leader the names of static members", async () => 
   const member = { memberId: "m", metadata: Uint8Array.of(7) };
   broker.groups.join = () =>
     Promise.resolve({
-      ...{ memberId: "m", generation: 1, protocolType: "consumer", protocol: "range", leader: "m" },
-      ...{ members: [{ ...member, instanceId: "static" }], skipAssignment: false },
+      memberId: "m",
+      generation: 1,
+      protocolType: "consumer",
+      protocol: "range",
+      leader: "m",
+      members: [{ ...member, instanceId: "static" }],
+      skipAssignment: false,
     });
   const { members } = await new TestClient(broker).ask("JoinGroup", 9, { groupId: "g" });
   assert.deepEqual(members, [{ ...member, groupInstanceId: "static" }]);
@@ -355,7 +362,9 @@ Deno.test("Fetch returns messages of a leader epoch only to clients that know it
   const client = new TestClient(broker);
   await broker.createTopic("t", { partitions: 1, settings: {} });
   await client.ask("Produce", 9, {
-    ...{ acks: -1, transactionalId: null, timeoutMs: 1000 },
+    acks: -1,
+    transactionalId: null,
+    timeoutMs: 1000,
     topicData: [{ name: "t", partitionData: [{ index: 0, records: producedBatch() }] }],
   });
   const { leaderEpoch } = await broker.epochEnd("t");
@@ -432,7 +441,9 @@ Deno.test("Answers say what the client may do, if it asks", async () => {
     const ofCluster = { includeClusterAuthorizedOperations: isAsked };
     const ofGroup = { groups: ["g"], groupIds: ["g"], includeAuthorizedOperations: isAsked };
     const metadata = await client.ask("Metadata", 9, {
-      ...{ ...ofCluster, topics: null, includeTopicAuthorizedOperations: isAsked },
+      ...ofCluster,
+      topics: null,
+      includeTopicAuthorizedOperations: isAsked,
     });
     const { topics: [paged] } = await client.ask("DescribeTopicPartitions", 0, {});
     const { topicAuthorizedOperations: topic } = metadata.topics[0]!;

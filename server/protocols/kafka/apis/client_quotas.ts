@@ -8,6 +8,9 @@ import type { Quota } from "../../../common/mod.ts";
 import type { Decoded } from "../codec/mod.ts";
 import { api, KafkaError, outcomeOf, RESULT } from "./api.ts";
 
+/** Fields of an error response that differ from their defaults. */
+const ON_ERROR = { entries: null };
+
 /** Kafka's names for what has limits here. */
 const KEYS: Readonly<Record<string, "inBytesPerSecond" | "outBytesPerSecond">> = {
   producer_byte_rate: "inBytesPerSecond",
@@ -42,7 +45,7 @@ export const describeClientQuotas = api({
     },
   },
 }, async ({ components, strict }, { broker }) => ({
-  ...{ entries: null },
+  ...ON_ERROR,
   ...await outcomeOf(async () => {
     // A strict filter without components, or one for other clients, finds nobody.
     const isForUsers = components.every(({ entityType }) => entityType === USER) &&

@@ -6,7 +6,7 @@
 
 import type { Assignments } from "../../../metadata/mod.ts";
 import { api, askAll, type Call, outcomeOf } from "./api.ts";
-import { mustBeAssignable, invalidAssignmentError } from "./create_topics.ts";
+import { invalidAssignmentError, mustBeAssignable } from "./create_topics.ts";
 
 /** All versions have the same fields. */
 export const createPartitions = api({

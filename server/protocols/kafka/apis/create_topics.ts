@@ -99,7 +99,9 @@ function inOrder(assignments: Decoded<typeof NEW_TOPIC>["assignments"]): Assignm
   const sorted = assignments.toSorted((a, b) => a.partitionIndex - b.partitionIndex);
   return sorted.map(({ brokerIds, partitionIndex }, index) => {
     if (partitionIndex === index) return brokerIds;
-    throw invalidAssignmentError(`it must name the partitions 0 to ${sorted.length - 1}, each once`);
+    throw invalidAssignmentError(
+      `it must name the partitions 0 to ${sorted.length - 1}, each once`,
+    );
   });
 }
 
@@ -112,7 +114,9 @@ export function mustBeAssignable(
   for (const ids of assigned) {
     const unknown = ids.find((id) => !nodes.includes(id));
     if (unknown !== undefined) {
-      throw invalidAssignmentError(`it names node ${unknown}, and those that run are ${nodes.join(", ")}`);
+      throw invalidAssignmentError(
+        `it names node ${unknown}, and those that run are ${nodes.join(", ")}`,
+      );
     }
     if (ids.length > 0 && ids.length === replicas && new Set(ids).size === replicas) continue;
     throw invalidAssignmentError(`each partition needs as many different nodes: ${replicas || 1}`);

@@ -7,6 +7,9 @@
 import { api, askPartitions, KafkaError, outcomeOf } from "./api.ts";
 import { partitionOf } from "./names.ts";
 
+/** Fields of an error response that differ from their defaults. */
+const ON_ERROR = { lowWatermark: -1 };
+
 /** The offset that stands for everything. */
 const ALL = -1;
 
@@ -31,7 +34,8 @@ export const deleteRecords = api({
   },
 }, async ({ topics }, call) => ({
   topics: await askPartitions(topics, call, async ({ name }, { partitionIndex, offset }) => ({
-    ...{ partitionIndex, lowWatermark: -1 },
+    partitionIndex,
+    ...ON_ERROR,
     ...await outcomeOf(async () => {
       const { broker } = call;
       const partition = partitionOf(name, partitionIndex);

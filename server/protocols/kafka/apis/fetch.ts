@@ -27,8 +27,8 @@ import {
   type ResponseOf,
 } from "./api.ts";
 import {
-  type FetchedMessages,
   type DataWaitTarget,
+  type FetchedMessages,
   type Isolation,
   longPoll,
   type Look,
@@ -373,7 +373,9 @@ class FetchRound implements Look {
   }
 
   /** Returns `null` if there is no room now for a long batch. */
-  async #readBatches(read: () => Promise<FetchedMessages>): Promise<FetchedMessages | "notYet" | null> {
+  async #readBatches(
+    read: () => Promise<FetchedMessages>,
+  ): Promise<FetchedMessages | "notYet" | null> {
     const { long } = this.#call;
     try {
       // ⛔ Who holds batches must not wait for the room of a long one: two clients could wait for each other.

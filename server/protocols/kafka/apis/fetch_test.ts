@@ -35,9 +35,14 @@ async function answer(found: FetchedMessages, { maxBytes = 50_000, takesParts = 
   const releases: (() => void)[] = [];
   const fetch = () => Promise.resolve({ ...found, firstOffset: 0, highWatermark: found.count });
   const call = fake<Call>({
-    ...{ budgets, clock, client: { isSarama: false }, parts: { crc32c: crc32cByTables } },
+    budgets,
+    clock,
+    client: { isSarama: false },
+    parts: { crc32c: crc32cByTables },
     broker: Object.assign(new MemoryBroker(), { fetch, emptyFetchFrom: () => null }),
-    ...{ delayMs: () => 0, isFinishing: () => false, takesParts: () => takesParts },
+    delayMs: () => 0,
+    isFinishing: () => false,
+    takesParts: () => takesParts,
     long: new LongMessages(budgets.longMessages, idleConnection()),
     onSent: (release: () => void) => releases.push(release),
   });
@@ -93,9 +98,14 @@ Deno.test("Fetch yields between many partitions that it redirects to another rep
     countSent: () => {},
   };
   const call = fake<Call>({
-    ...{ clock, delayMs: () => 0, onSent: () => {} },
+    clock,
+    delayMs: () => 0,
+    onSent: () => {},
     budgets: { turns: { isTimeUp: true, nextAfter } },
-    broker: Object.assign(new MemoryBroker(), { zoneFetch: () => zone, emptyFetchFrom: () => ({}) }),
+    broker: Object.assign(new MemoryBroker(), {
+      zoneFetch: () => zone,
+      emptyFetchFrom: () => ({}),
+    }),
   });
   const place = { partition: 0, fetchOffset: 0, currentLeaderEpoch: -1 };
   const topics = [

@@ -6,6 +6,9 @@
 
 import { api, ERROR_CODES, outcomeOf, transactionCodeOf } from "./api.ts";
 
+/** Fields of an error response that differ from their defaults. */
+const ON_ERROR = { producerEpoch: -1 };
+
 /** Version 3: a producer may ask again with the id that it has. 4: PRODUCER_FENCED. 5: TRANSACTION_ABORTABLE. */
 export const initProducerId = api({
   key: 22,
@@ -27,7 +30,7 @@ export const initProducerId = api({
   const { producerEpoch, producerId, transactionalId, transactionTimeoutMs: timeoutMs } = request;
   if (transactionalId === null) {
     const make = () => ({ producerId: broker.newProducerId(), producerEpoch: 0 });
-    return { ...{ producerEpoch: -1 }, ...await outcomeOf(make, "produce") };
+    return { ...ON_ERROR, ...await outcomeOf(make, "produce") };
   }
   if (producerId < 0n !== producerEpoch < 0) {
     return { errorCode: ERROR_CODES.INVALID_REQUEST, producerEpoch: -1 };

@@ -123,7 +123,10 @@ export const metadata = api({
  * What a client gets that must log in. Usually it has no settings for that, and somebody will read its log. Most clients
  * only say "disconnected" after a closed connection. So topics are refused by name.
  */
-function rejectTopics(topics: readonly RequestedTopic[] | null, { listener, parts: { self } }: Call) {
+function rejectTopics(
+  topics: readonly RequestedTopic[] | null,
+  { listener, parts: { self } }: Call,
+) {
   // Clients would take an empty list of all topics for the truth.
   if (topics === null) {
     throw new DisconnectError("it lists the topics, and hasn't logged in: set its SASL user");

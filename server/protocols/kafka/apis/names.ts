@@ -77,7 +77,9 @@ export function partitionOf(topic: string, index: number): string {
 
 /** Like {@link partitionOf}, for calls that only read. */
 export function readablePartitionOf(topic: string, index: number): string {
-  return topic === OFFSETS_TOPIC && index === 0 ? INTERNAL_OFFSETS_TOPIC : partitionOf(topic, index);
+  return topic === OFFSETS_TOPIC && index === 0
+    ? INTERNAL_OFFSETS_TOPIC
+    : partitionOf(topic, index);
 }
 
 /** Partitions with a higher index aren't remembered. */

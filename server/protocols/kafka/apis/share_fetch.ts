@@ -116,7 +116,8 @@ export const shareFetch = api({
     return {
       acquisitionLockTimeoutMs: settingsOf(session).leaseMs,
       responses: answers.map(({ acknowledged, fetched, taken }) => ({
-        ...{ ...fetched, ...recordsOf(taken) },
+        ...fetched,
+        ...recordsOf(taken),
         acknowledgeErrorCode: acknowledged.errorCode,
         acknowledgeErrorMessage: acknowledged.errorMessage,
       })),
@@ -271,9 +272,14 @@ async function take(
   const { responses } = call.budgets;
   const left = new AbortController();
   const taking = call.broker.queues.take({
-    ...{ queue: session.groupId, topics, holder: session.memberId, isPortable: false },
+    queue: session.groupId,
+    topics,
+    holder: session.memberId,
+    isPortable: false,
     session: session.id,
-    ...{ count: maxRecords, leaseMs: null, waitMs: Math.min(maxWaitMs, WAIT_MS_MAX) },
+    count: maxRecords,
+    leaseMs: null,
+    waitMs: Math.min(maxWaitMs, WAIT_MS_MAX),
     worker: `${call.client.id} at ${call.client.host}`.slice(-100),
     bytesMax: () =>
       Math.min(maxBytes, responses.has(READ_BYTES_MAX) ? maxBytes : SMALL_RESPONSE_BYTES),

@@ -87,7 +87,8 @@ async function offsetsOf(
     const found = new Map(reports.get(topicName)?.partitions.map((each) => [each.partition, each]));
     const indexes = partitions ?? topic?.partitions.map(({ index }) => index) ?? [];
     return {
-      ...{ topicName, topicId: topic?.topicId ?? NO_TOPIC_ID },
+      topicName,
+      topicId: topic?.topicId ?? NO_TOPIC_ID,
       partitions: indexes.map((partitionIndex) => {
         const report = found.get(partitionIndex), known = topic?.partitions[partitionIndex];
         if (report === undefined || known === undefined) {

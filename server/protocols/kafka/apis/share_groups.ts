@@ -53,8 +53,12 @@ export const shareGroupHeartbeat = api(
       });
       const sessionMs = settings.valueOf(GROUP_SETTINGS.sessionMs);
       const { assignment, epoch } = await broker.groups.shareHeartbeat(groupId, {
-        ...{ memberId, epoch: memberEpoch, topics, sessionMs },
-        ...{ clientId: client.id, clientHost: client.host },
+        memberId,
+        epoch: memberEpoch,
+        topics,
+        sessionMs,
+        clientId: client.id,
+        clientHost: client.host,
       });
       const topicPartitions = assignment?.map(({ id, partitions }) => ({
         topicId: id,
@@ -62,11 +66,9 @@ export const shareGroupHeartbeat = api(
       }));
       const heartbeatMs = settings.valueOf(GROUP_SETTINGS.heartbeatMs);
       return {
-        ...{
-          memberId,
-          memberEpoch: epoch,
-          assignment: topicPartitions ? { topicPartitions } : null,
-        },
+        memberId,
+        memberEpoch: epoch,
+        assignment: topicPartitions ? { topicPartitions } : null,
         heartbeatIntervalMs: Math.min(heartbeatMs, Math.floor(sessionMs / 2)),
       };
     }, "group"),
@@ -104,11 +106,15 @@ export const shareGroupDescribe = api({
   describeEachGroup(request, call, async (groupId) => {
     const { epoch, members, state } = await mustFindShareGroup(call.broker, groupId);
     return {
-      ...{ groupState: GROUP_STATES[state], assignorName: "simple" },
-      ...{ groupEpoch: epoch, assignmentEpoch: epoch },
+      groupState: GROUP_STATES[state],
+      assignorName: "simple",
+      groupEpoch: epoch,
+      assignmentEpoch: epoch,
       members: await Promise.all(members.map(async (member) => ({
-        ...{ memberId: member.id, memberEpoch: member.epoch },
-        ...{ clientId: member.clientId, clientHost: member.clientHost },
+        memberId: member.id,
+        memberEpoch: member.epoch,
+        clientId: member.clientId,
+        clientHost: member.clientHost,
         subscribedTopicNames: member.topics,
         assignment: await assignmentOf(member.partitions, call.broker),
       }))),

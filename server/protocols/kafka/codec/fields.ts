@@ -38,7 +38,12 @@ const ZERO_UUID = "00000000-0000-0000-0000-000000000000";
 const NO_BYTES: Readonly<Uint8Array> = new Uint8Array(0);
 /** What fields hold if the table names no default. Left out: 0. */
 const EMPTY: { readonly [Type in Scalar]?: unknown } = {
-  ...{ bool: false, id64: 0n, uuid: ZERO_UUID, string: "", bytes: NO_BYTES, records: NO_BYTES },
+  bool: false,
+  id64: 0n,
+  uuid: ZERO_UUID,
+  string: "",
+  bytes: NO_BYTES,
+  records: NO_BYTES,
 };
 const ENCODER = new TextEncoder();
 
