@@ -336,8 +336,8 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   newerFormRestored: bug("M6: segments come back as they were before step 1", "M6: compaction", {
     file: PLANNER,
-    from: "snapshot, indexBefore: survey.indexBefore,",
-    to: "snapshot, indexBefore: this.#context.machine.index,",
+    from: "indexBefore: survey.indexBefore,",
+    to: "indexBefore: this.#context.machine.index,",
   }),
   neededTailSwept: bug("M6: … and their tails stay while a moment needs them", "Rule 7", {
     file: SWEEP,
