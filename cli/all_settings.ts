@@ -1,5 +1,5 @@
 /**
- * Lists the settings of all scopes, for the manual page and the reference.
+ * Lists the settings of all scopes, for the man page and the configuration reference.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import { TOPIC_SETTINGS } from "../server/metadata/mod.ts";
 import { GROUP_SETTINGS } from "../server/features/queues/mod.ts";
 import { PROCESS_SETTINGS } from "./process_settings.ts";
 
-/** Returns all settings by scope. Those that `walrus serve` reads at its start have a `variable`. */
+/** Returns all settings, ordered by scope. Settings that `walrus serve` reads at startup have a `variable`. */
 export function allSettings(): (Setting & { readonly variable?: string })[] {
   const dynamic = [TOPIC_SETTINGS, GROUP_SETTINGS, TOPIC_DEFAULTS].flatMap(Object.values<Setting>);
   const atStart = [NODE_SETTINGS, PROCESS_SETTINGS].flatMap(Object.values<Setting>);

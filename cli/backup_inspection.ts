@@ -1,5 +1,5 @@
 /**
- * The commands that only read a backup: `restore --dry-run`, `dump --from` and `verify --from`.
+ * Read-only backup commands: `restore --dry-run`, `dump --from` and `verify --from`.
  *
  * @module
  */
@@ -34,10 +34,10 @@ import {
 } from "./opened_backup.ts";
 import { withProgress } from "./download_progress.ts";
 
-/** Says what a restore would bring back. It reads lists and indexes, and no messages. Returns the exit code. */
+/** Prints what a restore would recover, and returns the exit code. Reads only object listings and indexes. */
 export function describeBackup(flags: RestoreFlags, parts: RestoreParts): Promise<number> {
   return withPlan(flags, parts, async (plan) => {
-    const { backup: { moments }, coordinator, partitions, state } = plan;
+    const { backup: { restorePoints }, coordinator, partitions, state } = plan;
     const rows = [...Map.groupBy(partitions, ({ info }) => info.topic.name)].map(([name, all]) => {
       const sum = (of: (planned: PlannedPartition) => number) =>
         all.map(of).reduce((a, b) => a + b);
@@ -52,8 +52,8 @@ export function describeBackup(flags: RestoreFlags, parts: RestoreParts): Promis
       ...alignedTable(head, rows, { right: head.slice(1) }).map((line) => `${line}\n`),
       `${counted(coordinator.groupCount, "group")}, ${counted(state.queues.byId.size, "queue")}, `,
       `${counted(state.users.byName.size, "user")}\n`,
-      `--at can choose among ${counted(moments.length, "moment")}, `,
-      `from ${isoText(moments[0]!.timeMs)} to ${isoText(moments.at(-1)!.timeMs)}\n`,
+      `${counted(restorePoints.length, "restore point")} available for --at, `,
+      `from ${isoText(restorePoints[0]!.timeMs)} to ${isoText(restorePoints.at(-1)!.timeMs)}\n`,
       ...notesOf(plan),
     ].join(""));
     const losses = lossesOf(plan, await findMissing(plan), { isInPart: true });
@@ -63,14 +63,14 @@ export function describeBackup(flags: RestoreFlags, parts: RestoreParts): Promis
   });
 }
 
-/** Reads all records of a moment, and compares their checksums. Returns the exit code. */
+/** Reads all records of a restore point and verifies their checksums. Returns the exit code. */
 export function verifyBackup(
   flags: BackupFlags & { json?: boolean },
   parts: RestoreParts,
 ): Promise<number> {
   const { output } = parts;
   return withPlan(flags, parts, async (plan) => {
-    const { backup: { clusterId }, bytes, lostOffsetsSegments, moment, records } = plan;
+    const { backup: { clusterId }, bytes, lostOffsetsSegments, restorePoint, records } = plan;
     const holes: Hole[] = [];
     let done = 0;
     await withProgress({ output, totalBytes: bytes }, async (onProgress) => {
@@ -84,13 +84,13 @@ export function verifyBackup(
       }
     });
     const losses = lossesOf(plan, holes, { isInPart: true });
-    const damaged = [...records.lostObjects], time = isoText(moment.timeMs);
-    const report = { clusterId, time, bytes, holes, lostOffsetsSegments, damaged };
+    const corruptObjects = [...records.lostObjects], time = isoText(restorePoint.timeMs);
+    const report = { clusterId, time, bytes, holes, lostOffsetsSegments, corruptObjects };
     const lines = [
       restorePointLine(plan),
       ...notesOf(plan),
-      ...damaged.map((name) => `NOTE ${name} is damaged, or was deleted\n`),
-      ...losses.length > 0 ? losses : ["All good: all of it can be read.\n"],
+      ...corruptObjects.map((name) => `NOTE ${name} is corrupt or missing\n`),
+      ...losses.length > 0 ? losses : ["No problems found: all data is readable.\n"],
     ];
     output.out(flags.json ? `${JSON.stringify(report, null, 2)}\n` : lines.join(""));
     if (losses.length > 0 && !flags.json) output.out(await offerOf(plan));
@@ -98,7 +98,7 @@ export function verifyBackup(
   });
 }
 
-/** Prints the committed messages of a topic, or of one partition. Returns the exit code, as `runDump` does. */
+/** Prints the committed messages of a topic or partition. Returns the same exit codes as `runDump`. */
 export function dumpBackup(
   name: string,
   flags: BackupFlags & FormatFlags,
@@ -121,14 +121,14 @@ export function dumpBackup(
     });
     buffered.flush();
     const losses = lossesOf(plan, holes);
-    if (unreadable > 0) losses.push(`${unreadable} more are in batches that can't be unpacked\n`);
-    const summary = `${count} messages as of ${isoText(plan.moment.timeMs)}\n`;
+    if (unreadable > 0) losses.push(`${unreadable} more are in batches that can't be decompressed\n`);
+    const summary = `${count} messages as of ${isoText(plan.restorePoint.timeMs)}\n`;
     output.error([summary, ...notesOf(plan), ...losses].join(""));
     return losses.length > 0 ? EXIT.failure : count === 0 ? EXIT.empty : EXIT.ok;
   });
 }
 
-/** Reads the committed messages of one partition after the other. Returns what the backup lacks. */
+/** Reads the committed messages of each partition in order. Returns the offset ranges missing from the backup. */
 export async function readPartitions(
   plan: RestorePlan,
   { onProgress, take }: {

@@ -1,6 +1,6 @@
 /**
- * The checks of `walrus check-bucket`: each call of `ObjectStore`, with its result compared. All objects are in one new
- * folder, which is deleted at the end.
+ * The checks of `walrus check-bucket`. They call each `ObjectStore` method and verify the result. All test objects are
+ * under one new prefix, which is deleted at the end.
  *
  * @module
  */
@@ -17,43 +17,44 @@ import {
   ObjectStoreError,
   type ObjectStoreErrorKind,
   PAGE_OBJECTS_MAX,
-  placeOf,
+  resolveRange,
   sleep,
   type StoreFinding,
 } from "../world/mod.ts";
 
-/** More than one part of a multipart upload, in bytes. */
+/** Large enough to need more than one part in a multipart upload. */
 const LARGE_BYTES = 17 * 1024 * 1024;
 const SMALL_BYTES = 1000;
 const REQUESTS_IN_FLIGHT = 16;
-/** A larger difference between the clocks is reported, in milliseconds. */
+/** Maximum clock skew that causes no warning, in milliseconds. */
 const SKEW_MS_MAX = 60_000;
-/** Before a list is repeated. A list may lack the newest objects. */
+/** Backoff between listings. An eventually consistent listing may omit the newest objects. */
 const LIST_BACKOFF = new Backoff({ minMs: 2500, maxMs: 10_000 });
 const LIST_RETRIES_MAX = 3;
-/** Object names contain these characters, which a signature must encode. */
+/** Contains the special characters of real object names, which the request signature must encode. */
 const SMALL = "segments/=orders~1/small_0.a";
 
 const KIND_ADVICE: Readonly<Partial<Record<ObjectStoreErrorKind, string>>> = {
-  denied: "Check the credentials, or the owner and the mode of the directory",
-  noBucket: "Check the name, or the mount. Walrus creates neither a bucket nor a directory",
+  denied: "Check the credentials, or the owner and permissions of the directory",
+  noBucket: "Check the bucket name or the mount. Walrus doesn't create buckets or directories",
   unavailable: "Check the network, and AWS_ENDPOINT_URL_S3 or the mount",
 };
-const INCOMPATIBLE_ADVICE = "Remove any cache or proxy before the store, or use another store";
+const INCOMPATIBLE_ADVICE =
+  "Remove any cache or proxy in front of the object store, or use a different object store";
 
-/** See {@link checkBucket}. */
+/** Options of {@link checkBucket}. */
 export interface BucketCheckOptions {
   clock: Clock;
-  /** The name of a folder that doesn't exist. */
+  /** Prefix for the test objects. It must not exist yet. */
   folder: string;
-  /** Skips the remaining checks. The folder is still deleted. */
+  /** Aborts the remaining checks. The test objects are still deleted. */
   signal?: AbortSignal;
 }
 
-/** A check returns nothing if it passes, and throws if it fails. */
+/** A check returns nothing if it passes, returns a warning, or throws if it fails. */
 type Check = () => Promise<Omit<StoreFinding, "status"> | void>;
 
-/** Runs all checks, and yields their findings. A failing store causes no exception. */
+/** Runs all checks and yields their findings. Object store errors become findings, not exceptions. */
 export async function* checkBucket(
   store: ObjectStore,
   options: BucketCheckOptions,
@@ -63,7 +64,7 @@ export async function* checkBucket(
   try {
     yield* checks.run();
   } finally {
-    cleanup = await checks.cleanUp(); // also if the caller stops early, as after a broken pipe
+    cleanup = await checks.cleanUp(); // runs even if the caller stops early, for example after a broken pipe
   }
   if (cleanup !== null) yield cleanup;
 }
@@ -72,7 +73,7 @@ export async function* checkBucket(
 class BucketChecks {
   readonly #store: ObjectStore;
   readonly #options: BucketCheckOptions;
-  /** Names that may exist. A write that fails may still take effect. */
+  /** Names of objects that may exist. A failed write may still have taken effect. */
   readonly #written = new Set<string>();
   #mayDelete = true;
 
@@ -82,16 +83,16 @@ class BucketChecks {
   }
 
   async *run(): AsyncGenerator<StoreFinding> {
-    // After one of these has failed, all others would repeat its error.
+    // If a basic check fails, all other checks would fail with the same error.
     const basic: Record<string, Check> = {
-      "list the folder": async () => void await this.#store.folders(""),
+      "list the bucket": async () => void await this.#store.folders(""),
       "write and read an object": () => this.#checkSmall(),
     };
     const others: Record<string, Check> = {
       "HEAD and GET of a missing object": () => this.#checkMissing(),
       "overwrite an object, and write an empty one": () => this.#checkOverwrite(),
       "conditional create": () => this.#checkCreateOnly(),
-      "the store's clock": () => this.#checkClock(),
+      "clock skew": () => this.#checkClock(),
       "delete an object": () => this.#checkDelete(),
       "write 17 MiB (multipart), and read it in ranges": () => this.#checkLarge(),
       "copy an object": () => this.#checkCopy(),
@@ -111,7 +112,7 @@ class BucketChecks {
   async cleanUp(): Promise<StoreFinding | null> {
     if (this.#written.size === 0) return null;
     const store = this.#store, { folder } = this.#options;
-    const advice = `Delete ${store.url}/${folder}/ by hand`;
+    const advice = `Delete ${store.url}/${folder}/ manually`;
     try {
       const names = [...this.#written];
       while (names.length > 0) await store.deleteMany(names.splice(0, DELETE_OBJECTS_MAX));
@@ -119,7 +120,7 @@ class BucketChecks {
       const text = `test objects may remain: ${(error as Error).message}`;
       return { status: "warn", text, advice };
     }
-    // A node doesn't need the permissions for this. The review has reported versioning.
+    // A node doesn't need permission to delete versions, so a failure is harmless. `review()` reports versioning.
     const keepsVersions = await store.deleteVersions?.(folder).then(() => false, () => true);
     const note = keepsVersions ? ` (with versioning, old versions remain in ${folder}/)` : "";
     return { status: "ok", text: `delete the test objects${note}` };
@@ -132,9 +133,9 @@ class BucketChecks {
 
   async #checkMissing(): Promise<void> {
     const name = this.#nameOf("missing");
-    expect(await this.#store.head(name) === null, "HEAD finds an object that was never written");
+    expect(await this.#store.head(name) === null, "HEAD found an object that was never written");
     const isMissing = await failsWith("missing", this.#store.get(name, { bytesMax: SMALL_BYTES }));
-    expect(isMissing, "GET returns an object that was never written");
+    expect(isMissing, "GET returned an object that was never written");
   }
 
   async #checkOverwrite(): Promise<void> {
@@ -149,8 +150,8 @@ class BucketChecks {
       return await this.#mustHave(name, patternOf(10));
     }
     return {
-      text: "the store ignores If-None-Match, and overwrites the object",
-      advice: "Set WALRUS_S3_CONDITIONAL_WRITES=off: Walrus then sends a HEAD before such a write",
+      text: "the object store ignores If-None-Match and overwrites the object",
+      advice: "Set WALRUS_S3_CONDITIONAL_WRITES=off, so that Walrus checks with HEAD before it creates an object",
     };
   }
 
@@ -160,17 +161,17 @@ class BucketChecks {
     const head = await this.#store.head(await this.#put("clock", patternOf(1)));
     const localMs = clock.wallMs(), storeMs = await this.#store.nowMs();
     const modifiedMs = head?.modifiedMs ?? NaN;
-    // The sweep compares these two times to decide whether an object is old enough to delete.
+    // Bucket garbage collection compares these two times to decide whether an object is old enough to delete.
     if (!(modifiedMs >= beforeMs - SKEW_MS_MAX && modifiedMs <= storeMs + SKEW_MS_MAX)) {
-      const text = "the modification time of a new object differs from the store's current time";
-      const advice = "Synchronize the clocks of the store's servers and of its proxy";
+      const text = "the modification time of a new object differs from the object store's current time";
+      const advice = "Synchronize the clocks of the object store's servers and its proxy";
       throw new ObjectStoreError("unavailable", text, { advice });
     }
     const skewMs = Math.max(storeMs - clock.wallMs(), localMs - storeMs);
     if (skewMs <= SKEW_MS_MAX) return;
     return {
-      text: `it differs from this machine's by ${Math.round(skewMs / 1000)} s`,
-      advice: "Synchronize both clocks. Restore points have the store's time",
+      text: `the object store's clock differs from the local clock by ${Math.round(skewMs / 1000)} s`,
+      advice: "Synchronize both clocks. Restore points use the object store's time",
     };
   }
 
@@ -182,10 +183,10 @@ class BucketChecks {
       this.#mayDelete = false;
       if (!isObjectStoreError(error, "denied")) throw error;
       const { advice, message } = error as ObjectStoreError;
-      return { text: `deleted data stays, and the bucket only grows: ${message}`, advice };
+      return { text: `objects can't be deleted, so the bucket will grow without limit: ${message}`, advice };
     }
-    expect(await this.#store.head(name) === null, "the object still exists after its deletion");
-    await this.#store.delete(name); // a retry must succeed, too
+    expect(await this.#store.head(name) === null, "the object still exists after it was deleted");
+    await this.#store.delete(name); // deletion must be idempotent
     const many = [
       await this.#put("deleted", patternOf(1)),
       await this.#put("deleted2", patternOf(1)),
@@ -194,7 +195,7 @@ class BucketChecks {
     for (const one of many) {
       expect(
         await this.#store.head(one) === null,
-        "an object still exists after a batch of deletions",
+        "an object still exists after a batch delete",
       );
     }
   }
@@ -215,7 +216,7 @@ class BucketChecks {
     await this.#mustRead(this.#nameOf(SMALL), { bytes: patternOf(SMALL_BYTES), range });
   }
 
-  /** Copies the large object, or the small one if that upload has failed. */
+  /** Copies the large object, or the small one if the large upload failed. */
   async #checkCopy(): Promise<void> {
     const large = await this.#store.head(this.#nameOf("large")), name = this.#nameOf("copy");
     this.#written.add(name);
@@ -223,9 +224,9 @@ class BucketChecks {
     await this.#mustHave(name, patternOf(large === null ? SMALL_BYTES : LARGE_BYTES));
   }
 
-  /** Each object has its own folder, so both kinds of list need a second page. */
+  /** Each object has its own prefix, so both the object listing and the prefix listing need a second page. */
   async #checkPaging(): ReturnType<Check> {
-    if (!this.#mayDelete) return { text: "skipped, since its 1,001 objects couldn't be deleted" };
+    if (!this.#mayDelete) return { text: "skipped, because the 1,001 test objects could not be deleted" };
     const store = this.#store, prefix = this.#nameOf("pages/");
     const folders = Array.from({ length: PAGE_OBJECTS_MAX + 1 }, (_, n) => `${10_000 + n}`);
     await inParallel(folders, (folder) => this.#put(`pages/${folder}/a`, patternOf(1)));
@@ -235,12 +236,12 @@ class BucketChecks {
       const listed = objects.map(({ lengthBytes, name }) => `${name} ${lengthBytes}`).join();
       const found = await store.folders(prefix);
       if (listed === expected && found.join() === folders.join()) {
-        return attempt === 0 ? undefined : { text: "new objects appear in lists with a delay" };
+        return attempt === 0 ? undefined : { text: "new objects appear in listings with a delay" };
       }
       expect(
         attempt < LIST_RETRIES_MAX,
-        `the lists differ from what was written: they have ${objects.length} objects and ` +
-          `${found.length} folders, of ${folders.length} each`,
+        `the listings don't match the written objects: found ${objects.length} objects and ` +
+          `${found.length} prefixes, expected ${folders.length} of each`,
       );
       await sleep(this.#options.clock, LIST_BACKOFF.ceilingMs(attempt + 1));
     }
@@ -272,7 +273,7 @@ class BucketChecks {
     name: string,
     { bytes, range }: { bytes: Uint8Array; range: ObjectRange },
   ): Promise<void> {
-    const { end, start } = placeOf(range, { name, lengthBytes: bytes.length });
+    const { end, start } = resolveRange(range, { name, lengthBytes: bytes.length });
     const read = await this.#store.get(name, range);
     const isEqual = read.lengthBytes === bytes.length && read.bytes.length === end - start &&
       read.bytes.every((byte, at) => byte === bytes[start + at]);
@@ -295,12 +296,12 @@ function failureOf(name: string, error: unknown): StoreFinding {
   return { status: "fail", text: `${name}: ${message}`, advice: advice ?? KIND_ADVICE[kind] };
 }
 
-/** Fails a check whose requests succeeded with a wrong result. */
+/** Fails a check whose requests succeeded but returned an incorrect result. */
 function expect(condition: boolean, text: string): void {
   if (!condition) throw new ObjectStoreError("invalid", text, { advice: INCOMPATIBLE_ADVICE });
 }
 
-/** Whether a call fails with this kind. Other errors are thrown. */
+/** Returns whether a call fails with the given error kind. Rethrows other errors. */
 async function failsWith(kind: ObjectStoreErrorKind, call: Promise<unknown>): Promise<boolean> {
   return await call.then(() => false, (error) => {
     if (isObjectStoreError(error, kind)) return true;
@@ -308,7 +309,7 @@ async function failsWith(kind: ObjectStoreErrorKind, call: Promise<unknown>): Pr
   });
 }
 
-/** After an error it waits for the calls in flight, so that no write can follow the cleanup. */
+/** Runs the calls concurrently. After an error it waits for the calls in flight, so no write follows the cleanup. */
 async function inParallel<T>(items: T[], call: (item: T) => Promise<unknown>): Promise<void> {
   for (let at = 0; at < items.length; at += REQUESTS_IN_FLIGHT) {
     const results = await Promise.allSettled(items.slice(at, at + REQUESTS_IN_FLIGHT).map(call));
@@ -316,7 +317,7 @@ async function inParallel<T>(items: T[], call: (item: T) => Promise<unknown>): P
   }
 }
 
-/** Bytes that depend on their position and on the length, so that a shifted range or a stale object differs. */
+/** Returns bytes that depend on their position and the length, to expose a shifted range or a stale object. */
 function patternOf(lengthBytes: number): Uint8Array {
   const bytes = new Uint8Array(lengthBytes);
   for (let at = 0; at < lengthBytes; at++) {

@@ -1,6 +1,6 @@
 /**
- * A bucket whose work is done in a worker: signatures, checksums, TLS and file calls take no time from clients. The worker
- * also reads the logs and makes the objects. This thread only tells it where the records are.
+ * An object store that runs in a worker thread, so that signing, checksums, TLS and file I/O don't delay clients. The
+ * worker also reads the logs and builds the objects. The main thread only sends it the locations of the records.
  *
  * @module
  */
@@ -16,29 +16,29 @@ import {
 } from "../world/mod.ts";
 import { workerInSource, type WorkerSource } from "./workers.ts";
 
-/** A call of which the worker says nothing for so long has failed: a mount can hang. Milliseconds. */
+/** A call fails if the worker makes no progress on it for this many milliseconds. A network mount can hang. */
 const STALLED_MS = 300_000;
-/** What this thread copies of a body in one turn. */
+/** Maximum number of body bytes that the main thread copies in one event loop turn. */
 const PIECE_BYTES = 1024 * 1024;
 
-/** What the worker must know. */
+/** Configuration of the worker. */
 export interface BucketSettings {
   url: string;
-  /** The limit for uploads; 0: none. */
+  /** Upload rate limit, or 0 for no limit. */
   bytesPerSecond: number;
-  /** Where the logs are. */
+  /** Data directory that contains the logs. */
   dataDir: string;
 }
 
-/** A method of the store, or the builder of objects. */
+/** An object store method, or the object builder. */
 export type BucketMethod = Exclude<keyof ObjectStore, "url"> | "buildObject";
 
-/** A message to the worker, after its settings. `next` answers its own; `null`: the call's stream has failed. */
+/** A message to the worker, sent after the settings. `next` responds to `wantsNext`; `null` means the stream failed. */
 export type ToBucket =
   | { id: number; method: BucketMethod; args: unknown[] }
   | { id: number; next: IteratorResult<unknown> | null };
 
-/** A message from the worker. `wantsNext`: of the call's stream, which has the pieces of a body or the steps of a plan. */
+/** A message from the worker. `wantsNext` requests the next item of the call's stream: a body chunk or a plan step. */
 export type FromBucket =
   | { id: number; wantsNext: true }
   | { id: number; fingerprint: Fingerprint }
@@ -50,14 +50,14 @@ export type FromBucket =
     advice?: string | undefined;
   };
 
-/** A store with a thread. */
+/** An object store backed by a worker thread. */
 export interface OpenBucket extends Required<ObjectStore> {
   readonly buildObject: ObjectBuilder;
-  /** Ends the thread. All calls fail, also those that wait. */
+  /** Terminates the worker. Pending and future calls fail. */
   close(): void;
 }
 
-/** Opens `s3://…` or `file://…`, as `bucketUrl()` returns them. The thread starts with the first call. */
+/** Opens an `s3://…` or `file://…` URL, as returned by `bucketUrl()`. The worker starts on the first call. */
 export function openBucket(
   url: string,
   source: WorkerSource = workerInSource,
@@ -100,7 +100,7 @@ interface Call extends Request, PromiseWithResolvers<unknown> {
 class BucketThread {
   readonly #settings: BucketSettings;
   readonly #source: WorkerSource;
-  /** A call holds its result, which may be a page of a list or megabytes of an object. */
+  /** Pending calls. Each references its result, which can be a listing page or megabytes of object data. */
   readonly #calls = new ShortLivedMap<number, Call>();
   #worker: Promise<Worker> | null = null;
   #nextId = 0;
@@ -118,14 +118,14 @@ class BucketThread {
     this.#calls.set(id, call);
     (this.#worker ??= this.#start()).then(
       (worker) => this.#send(worker, { id, method, args: call.args }),
-      (error) => this.#end(`the bucket's thread can't start: ${error.message}`),
+      (error) => this.#end(`failed to start the bucket worker: ${error.message}`),
     );
     try {
       return await call.promise as Result;
     } finally {
       this.#calls.delete(id);
       clearTimeout(call.timer);
-      call.stream?.return(null).catch(() => {}); // it may clean up, but nobody waits for that
+      call.stream?.return(null).catch(() => {}); // lets the stream clean up in the background
     }
   }
 
@@ -139,14 +139,14 @@ class BucketThread {
     const worker = new Worker(address, { type: "module" });
     worker.onmessage = ({ data }) => this.#handle(worker, data);
     worker.onerror = (event) => {
-      event.preventDefault(); // otherwise it would end the node
-      this.#end(`the bucket's thread has failed: ${event.message}`);
+      event.preventDefault(); // otherwise the error would terminate the node
+      this.#end(`the bucket worker failed: ${event.message}`);
     };
     worker.postMessage(this.#settings);
     return worker;
   }
 
-  /** The next call starts another worker. */
+  /** Terminates the worker and fails all pending calls. The next call starts a new worker. */
   #end(why: string): void {
     this.#worker?.then((worker) => worker.terminate(), () => {});
     this.#worker = null;
@@ -158,7 +158,7 @@ class BucketThread {
     const call = this.#calls.get(message.id);
     if (call === undefined) return;
     call.timer = setTimeout(() => {
-      const text = `${this.#settings.url} gives no answer for ${STALLED_MS / 1000} s`;
+      const text = `${this.#settings.url} did not respond within ${STALLED_MS / 1000} s`;
       call.reject(new ObjectStoreError("unavailable", text));
     }, STALLED_MS);
   }
@@ -182,7 +182,7 @@ class BucketThread {
   }
 }
 
-/** Copies, since a message would take the whole buffer of a view. */
+/** Yields copies, because posting a view to a worker would clone its entire underlying buffer. */
 async function* piecesOf(body: ObjectBody): AsyncGenerator<Uint8Array> {
   for await (const bytes of body instanceof Uint8Array ? [body] : body) {
     for (let at = 0; at < bytes.length; at += PIECE_BYTES) yield bytes.slice(at, at + PIECE_BYTES);

@@ -26,14 +26,14 @@ Deno.test("openBucket() makes of a store's files the object that the store's thr
     const logs = await openLogStore(world), log = logs.create("log");
     await Promise.all([1, 2, 3].map((n) => log.append(batchOf(new Uint8Array(700_000).fill(n)))));
     const frames = (await log.locate(0, 3))!, records = await log.read(0, { maxBytes: 1 });
-    const pieceOf = { partition: "t", topicEpoch: 1, segment: 1, baseOffset: 0, generation: 0 };
+    const chunkOf = { partition: "t", topicEpoch: 1, segment: 1, baseOffset: 0, generation: 0 };
     const planOf = (own = frames, spreadMs = 0): ObjectPlan => ({
       header: null,
       blockBytes: 2 ** 20,
       fingerprint: { lengthBytes: -1, checksum: 0 },
       steps: async function* () {
-        yield [{ frames: own, spreadMs }, { pieceOf }];
-        yield [{ records }, { pieceOf }];
+        yield [{ frames: own, spreadMs }, { chunkOf }];
+        yield [{ records }, { chunkOf }];
       }(),
     });
     const bucket = openBucket(`file://${folder}`, workerInSource, { dataDir });

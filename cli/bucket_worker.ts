@@ -1,5 +1,5 @@
 /**
- * The thread that makes objects of the logs, and talks to the bucket. `bucket_thread.ts` is its other end.
+ * The worker thread that builds objects from the logs and accesses the bucket. `bucket_thread.ts` is its client.
  *
  * @module
  */
@@ -27,10 +27,10 @@ import type { BucketMethod, BucketSettings, FromBucket, ToBucket } from "./bucke
 import { GarbageCollector } from "./garbage_collector.ts";
 import { lowerPriority } from "./worker_priority.ts";
 
-/** Limit for this thread's young generation. Node's workers have an option for it, but their messages are slow with bytes. */
+/** Size limit for this thread's young generation. `node:worker_threads` has such an option, but posts bytes slowly. */
 const YOUNG_BYTES_MAX = 6 * 1024 * 1024;
 
-/** What a worker has of its own. */
+/** The global scope of a worker. */
 interface WorkerScope {
   onmessage: (event: { data: BucketSettings | ToBucket }) => void;
   postMessage: (message: FromBucket, transfer?: ArrayBufferLike[]) => void;
@@ -47,9 +47,9 @@ class BucketWorker {
   readonly #clock = new RealClock();
   readonly #opened: Promise<Opened>;
   readonly #settings: BucketSettings;
-  /** By call: who waits for the next item of its stream. */
+  /** Callbacks that wait for the next stream item, by call id. */
   readonly #waiting = new Map<number, (next: IteratorResult<unknown> | null) => void>();
-  /** When the limit allows the next piece. */
+  /** Earliest time at which the rate limit allows the next chunk. */
   #nextChunkMs = 0;
 
   constructor(scope: WorkerScope, settings: BucketSettings) {
@@ -74,7 +74,7 @@ class BucketWorker {
   }
 
   async #call(
-    // deno-lint-ignore no-explicit-any -- the other thread sends the arguments that belong to the method
+    // deno-lint-ignore no-explicit-any -- the main thread sends arguments that match the method
     { args, id, method }: { id: number; method: BucketMethod; args: any[] },
   ): Promise<unknown> {
     const { crc32c, readFile, store } = await this.#opened;
@@ -102,7 +102,7 @@ class BucketWorker {
     return { store, crc32c, readFile: directReaderOf(dataDir, newBuffer) };
   }
 
-  /** Only a node with an S3 bucket loads this code, and with it AWS' library. */
+  /** Imports the S3 client lazily, so that only nodes with an S3 bucket load the AWS library. */
   async #openS3(crc32c: Crc32c): Promise<ObjectStore> {
     const { S3Store } = await import("../world/real/s3/mod.ts");
     const environment = (name: string) => Deno.env.get(name);
@@ -116,7 +116,7 @@ class BucketWorker {
         this.#scope.postMessage({ id, wantsNext: true });
       });
       this.#waiting.delete(id);
-      if (next === null) throw new Error("the body has failed");
+      if (next === null) throw new Error("the request body stream failed");
       if (next.done) return;
       yield next.value as Item;
     }
@@ -136,7 +136,7 @@ class BucketWorker {
 }
 
 function serveCalls(scope: WorkerScope): void {
-  // This thread has a heap of its own, which the lists of a sweep fill with garbage.
+  // This thread has its own heap. The listings of a bucket sweep fill it with garbage.
   const collector = new GarbageCollector();
   let worker: BucketWorker;
   scope.onmessage = ({ data }) => {

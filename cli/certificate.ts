@@ -1,5 +1,5 @@
 /**
- * A node's TLS certificate: finds it and its key in files, and warns before it ends. Nobody can connect after that.
+ * Parses a node's TLS certificate and key, and warns before the certificate expires and connections start to fail.
  *
  * @module
  */
@@ -9,27 +9,27 @@ import type { Clock, Logger, Timer } from "../world/mod.ts";
 import { FailureError } from "./common/mod.ts";
 
 const DAY_MS = 86_400_000;
-/** The log warns when the certificate ends within this time, milliseconds. */
+/** A warning is logged if the certificate expires within this many milliseconds. */
 const SOON_MS = 30 * DAY_MS;
 
-/** The arguments of {@link watchCertificate}. */
+/** Dependencies of {@link watchCertificate}. */
 export interface CertificateWatchParts {
   clock: Clock;
   logger: Logger;
-  /** When the certificate in use ends, milliseconds since 1970. */
+  /** Returns the expiry time of the current certificate, in milliseconds since the Unix epoch. */
   endMs: () => number;
 }
 
-/** Logs a warning if the certificate ends soon. */
+/** Logs a warning if the certificate has expired or expires soon. */
 export function warnOfEnd({ clock, endMs, logger }: CertificateWatchParts): void {
   if (endMs() - clock.wallMs() >= SOON_MS) return;
-  logger.log("warn", "the TLS certificate ends soon, or has: renew it and send SIGHUP", {
-    end: new Date(endMs()).toISOString(),
+  logger.log("warn", "TLS certificate expires soon or has expired: renew it and send SIGHUP", {
+    expiry: new Date(endMs()).toISOString(),
   });
 }
 
 /**
- * Does so once a day. A node runs for longer than many certificates last, and doesn't notice a new file without SIGHUP.
+ * Checks the expiry once a day. A node can outlive its certificate, and loads a new one only on SIGHUP.
  */
 export function watchCertificate(parts: CertificateWatchParts): Timer {
   const check = () => {
@@ -44,7 +44,7 @@ const CERTIFICATES = /-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----/gs
 const PRIVATE_KEY = /-----BEGIN (?:\w+ )*PRIVATE KEY-----.*?-----END (?:\w+ )*PRIVATE KEY-----/s;
 const ENCRYPTED = /BEGIN ENCRYPTED |Proc-Type: *4,ENCRYPTED/;
 
-/** A node's certificate with its key, and when it expires, milliseconds since 1970. */
+/** A node's certificate, its private key, and its expiry time in milliseconds since the Unix epoch. */
 export interface Identity {
   certificate: string;
   key: string;
@@ -52,9 +52,9 @@ export interface Identity {
 }
 
 /**
- * Finds a node's certificates and key in the texts of two PEM files. Both may be the same, in any order, as HAProxy has it.
+ * Extracts a node's certificate chain and key from two PEM files. As in HAProxy, one file may hold both, in any order.
  *
- * ⛔ With a key of another certificate every new connection would fail.
+ * ⛔ Rejects a key that doesn't match the certificate. With such a key, every new connection would fail.
  *
  * @throws {FailureError}
  */
@@ -62,22 +62,22 @@ export function identityIn(files: { certificate: string; key: string }): Identit
   const certificate = (files.certificate.match(CERTIFICATES) ?? []).join("\n");
   const endMs = endMsOf(certificate);
   if (endMs === null) {
-    throw new FailureError("The file of --tls-cert has no certificate in it.");
+    throw new FailureError("The --tls-cert file contains no certificate.");
   }
   const [key] = PRIVATE_KEY.exec(files.key) ?? [];
   if (key === undefined) {
-    throw new FailureError("The file of --tls-key has no private key in it.");
+    throw new FailureError("The --tls-key file contains no private key.");
   }
   if (ENCRYPTED.test(key)) {
     throw new FailureError(
-      "The key of --tls-key is encrypted, and a node can't ask for its password. Decrypt it: " +
+      "The private key in --tls-key is encrypted, which is not supported. Decrypt it: " +
         "openssl pkey -in <key> -out <new file>",
     );
   }
   if (isKeyOf(certificate, key) === false) {
     throw new FailureError(
-      "The key of --tls-key doesn't belong to the certificate of --tls-cert: " +
-        "give both files of one pair. The node's own certificate comes first in its file.",
+      "The private key in --tls-key doesn't match the certificate in --tls-cert. " +
+        "Use a matching pair, and put the node's certificate first in its file.",
     );
   }
   return { certificate, key, endMs };
@@ -91,7 +91,7 @@ function endMsOf(certificate: string): number | null {
   }
 }
 
-/** `null`: the key is of a kind that can't be checked here. */
+/** Returns whether the key matches the certificate, or `null` if this key type can't be checked. */
 function isKeyOf(certificate: string, key: string): boolean | null {
   try {
     return new X509Certificate(certificate).checkPrivateKey(createPrivateKey(key));

@@ -1,5 +1,5 @@
 /**
- * `walrus check-bucket`: tests a store through the same worker, with the same settings, as a node.
+ * `walrus check-bucket`: tests an object store with the same worker and settings that a node uses.
  *
  * @module
  */
@@ -16,7 +16,7 @@ import { counted } from "./shell/cluster_view.ts";
 
 const SIGNALS: readonly Deno.Signal[] = ["SIGINT", "SIGTERM"];
 
-/** Prints each finding when it is known. Returns the exit code: 1 if a check has failed. */
+/** Runs the checks and prints each finding immediately. Returns the exit code: 1 if a check failed. */
 export async function runCheckBucket(
   { json, url }: { url: string; json: boolean },
   { output, worker }: RestoreParts,
@@ -25,7 +25,7 @@ export async function runCheckBucket(
   const folder = `check-bucket-${crypto.randomUUID().slice(0, 8)}`;
   const onSignal = () => {
     if (interrupt.signal.aborted) Deno.exit(EXIT.failure);
-    output.error(`Deleting ${url}/${folder}/. A second signal stops at once.\n`);
+    output.error(`Deleting ${url}/${folder}/. Send a second signal to exit immediately.\n`);
     interrupt.abort();
   };
   const leftover = newUnfinishedFolder(url);
@@ -52,15 +52,15 @@ export async function runCheckBucket(
 }
 
 /**
- * The folder that a directory store will create, or `null`. The check must remove it: if root runs the check, a node
- * couldn't write there.
+ * Returns the staging directory that a directory store will create, or `null`. The check must remove it afterwards,
+ * because a node couldn't write to it if root ran the check.
  */
 function newUnfinishedFolder(url: string): string | null {
   const path = `${url.slice("file://".length)}/${UNFINISHED}`;
   return url.startsWith("file://") && !existsSync(path) ? path : null;
 }
 
-/** The text may come from the store. */
+/** Formats a finding. Escapes the text, because it may come from the object store. */
 function lineOf({ advice, status, text }: StoreFinding): string {
   const line = `${status.toUpperCase().padEnd(4)} ${printableText(text)}\n`;
   return advice === undefined ? line : `${line}     ${printableText(advice)}.\n`;

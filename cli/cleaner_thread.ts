@@ -1,5 +1,5 @@
 /**
- * Runs the cleaner of compaction in a worker, so that clients don't wait while it unpacks batches and looks up keys.
+ * Runs the log cleaner in a worker thread, so that decompression and key lookups don't delay clients.
  *
  * @module
  */
@@ -7,11 +7,11 @@
 import type { CleanerThread } from "../server/features/compaction/mod.ts";
 import type { WorkerSource } from "./workers.ts";
 
-/** Starts a worker. It takes one call at a time. After an error, or `close()`, all calls are rejected. */
+/** Starts a worker that handles one call at a time. After an error or `close()`, all calls are rejected. */
 export function startCleanerThread(source: WorkerSource): CleanerThread {
   let waiting: PromiseWithResolvers<unknown> | null = null;
   let failure: Error | null = null;
-  /** Goes to the worker and back. New memory for each call would make the node's thread collect garbage all the time. */
+  /** Buffer that is transferred to the worker and back. Reusing it avoids constant GC work on the main thread. */
   let memory = new ArrayBuffer(0);
   const fail = (error: Error) => {
     failure ??= error;
@@ -24,8 +24,8 @@ export function startCleanerThread(source: WorkerSource): CleanerThread {
       waiting?.resolve(data.reply);
     };
     worker.onerror = (event) => {
-      event.preventDefault(); // otherwise it would end the node
-      fail(new Error(`the thread of compaction has failed: ${event.message}`));
+      event.preventDefault(); // otherwise the error would terminate the node
+      fail(new Error(`the log cleaner thread failed: ${event.message}`));
     };
     return worker;
   });
@@ -45,10 +45,10 @@ export function startCleanerThread(source: WorkerSource): CleanerThread {
   started.catch(fail);
   return {
     begin: calling("begin"),
-    note: calling("note"),
+    index: calling("index"),
     clean: calling("clean"),
     close: () => {
-      fail(new Error("the thread of compaction was ended"));
+      fail(new Error("the log cleaner thread was stopped"));
       started.then((worker) => worker.terminate(), () => {});
     },
   };

@@ -1,5 +1,5 @@
 /**
- * The thread that does the work of compaction on bytes. `cleaner_thread.ts` is its other end.
+ * The worker thread that processes record batches for log compaction. `cleaner_thread.ts` is its client.
  *
  * @module
  */
@@ -7,7 +7,7 @@
 import { Cleaner } from "../server/features/compaction/cleaner.ts";
 import { lowerPriority } from "./worker_priority.ts";
 
-/** What a worker has of its own. */
+/** The global scope of a worker. */
 interface WorkerScope {
   onmessage: (event: { data: { name: keyof Cleaner; request: { bytes?: Uint8Array } } }) => void;
   postMessage: (reply: unknown, transfer: ArrayBufferLike[]) => void;
@@ -15,9 +15,9 @@ interface WorkerScope {
 
 function serveCalls(scope: WorkerScope): void {
   const cleaner = new Cleaner();
-  // An error ends the worker, and its owner hears of that.
+  // An exception terminates the worker and triggers `onerror` on the main thread.
   scope.onmessage = ({ data: { name, request } }) => {
-    // Unchecked cast: the other thread sends the request that belongs to the name.
+    // Unchecked cast: the main thread sends a request that matches the method name.
     const reply = cleaner[name](request as never);
     const memory = request.bytes?.buffer;
     const moved = reply && "records" in reply ? [reply.records.bytes.buffer] : [];

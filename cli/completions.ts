@@ -10,11 +10,11 @@ import { withSubcommands } from "./common/mod.ts";
 /** The supported shells. */
 export const SHELLS: readonly string[] = ["bash", "zsh"];
 
-/** One command or subcommand, and what can follow it. */
+/** A command or subcommand, and its possible completions. */
 interface Place {
-  /** The words after `walrus` that name the command, with single spaces; empty for the program itself. */
+  /** The space-separated words after `walrus` that identify the command. Empty for the root command. */
   path: string;
-  /** Possible next words: subcommands, flags, choices of arguments. */
+  /** Possible next words: subcommands, flags and argument choices. */
   words: string[];
 }
 
@@ -25,7 +25,7 @@ export function completionsFor(shell: string, program: Command): string {
   return shell === "zsh" ? zshScript(places, files) : bashScript(places, files);
 }
 
-/** Flags whose value is the path of a file or folder. */
+/** Returns the flags whose value is a file or directory path. */
 function fileFlagsOf(program: Command): string[] {
   const options = withSubcommands(program).flatMap((command) => command.options);
   const flags = options.filter(({ flags, long }) => long && flags.endsWith(" <path>"))
@@ -48,14 +48,14 @@ function flagsOf(option: Option): string[] {
   return option.long ? [option.long] : [];
 }
 
-/** Cases of a shell function: for each command, the possible next words. */
+/** Returns the branches of a shell `case` statement that maps each command to its completions. */
 function casesOf(places: readonly Place[]): string {
   return places.map(({ path, words }) => `    "${path}") offers="${words.join(" ")}" ;;`).join(
     "\n",
   );
 }
 
-/** Pattern for the paths of all commands. Words that fit none of them are flags or values. */
+/** Returns a pattern that matches all command paths. Words that don't match are flags or values. */
 function pathPatterns(places: readonly Place[]): string {
   return places.filter(({ path }) => path !== "").map(({ path }) => `"${path}"`).join("|");
 }

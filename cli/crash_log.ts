@@ -1,19 +1,19 @@
 /**
- * Writes errors that end the process to the node's log. The runtime itself writes them only to stderr.
+ * Writes fatal errors to the node's log. The runtime reports them only on stderr.
  *
  * @module
  */
 
 import { type Logger, onBrokenInvariant } from "../world/mod.ts";
 
-/** Logs each unhandled error. The process still ends because of it, and also because of each broken invariant. */
+/** Logs unhandled errors before they terminate the process. A failed assertion also terminates the process. */
 export function logCrashes(logger: Logger): void {
   const log = (error: unknown) =>
-    logger.log("error", "the process ends with an error that nobody handled", {
+    logger.log("error", "unhandled error; the process is exiting", {
       error: error instanceof Error ? error.stack ?? error.message : String(error),
     });
   globalThis.addEventListener("unhandledrejection", ({ reason }) => log(reason));
   globalThis.addEventListener("error", ({ error }) => log(error));
-  // ⛔ As an unhandled error, although the request or job that has hit it would catch it.
+  // ⛔ Report a failed assertion as unhandled. Otherwise the request or job that triggered it would catch it.
   onBrokenInvariant((error) => reportError(error));
 }

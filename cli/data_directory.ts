@@ -1,5 +1,5 @@
 /**
- * Checks a data directory when a node starts.
+ * Validates the data directory at node startup.
  *
  * @module
  */
@@ -12,16 +12,16 @@ import { isStoreFile } from "../storage/mod.ts";
 import type { Logger } from "../world/mod.ts";
 import { FailureError } from "./common/mod.ts";
 
-/** The parts of a file's mode: what its owner may do, and what the group and all others may. */
+/** Permission masks for the file owner, and for the group and others. */
 const MODE_OF_OWNER = 0o700;
 const MODE_OF_OTHERS = 0o077;
 
-/** Where the system says what is to be mounted, and what is. Each line begins with a device and its mount point. */
+/** The configured and the active mount tables. Each line starts with a device and its mount point. */
 const MOUNT_TABLES = { wanted: "/etc/fstab", mounted: "/proc/self/mounts" };
 
 /**
- * Refuses a directory that holds other files, so that ours don't mix with them, and an empty one whose disk isn't mounted:
- * a node without its data would begin anew. Creates the directory if a log file is to be in it.
+ * Validates the data directory, and creates it if it will contain a log file. Rejects a new directory that contains
+ * unrelated files. Also rejects an empty directory whose disk isn't mounted, because the node would start without data.
  *
  * @throws {FailureError}
  */
@@ -33,8 +33,8 @@ export async function prepareDataDirectory(
   const absent = await isUsed(dataDir) ? undefined : await findUnmounted(dataDir, mountTables);
   if (absent !== undefined) {
     throw new FailureError(
-      `The data directory ${dataDir} is empty, and its disk isn't mounted: ${absent} is in ${mountTables.wanted}. ` +
-        `Mount it, or choose another directory with --data-dir <path>.`,
+      `The data directory ${dataDir} is empty and its disk isn't mounted: ${absent} is listed in ${mountTables.wanted}. ` +
+        `Mount the disk, or choose another directory with --data-dir <path>.`,
     );
   }
   const logNames = logFiles.filter((path) => path !== null)
@@ -42,17 +42,17 @@ export async function prepareDataDirectory(
   const strange = await findUnexpectedFile(dataDir, logNames);
   if (strange !== undefined) {
     throw new FailureError(
-      `The data directory ${dataDir} has no Walrus data in it, but other files (${strange}). ` +
+      `The data directory ${dataDir} contains unrelated files (${strange}) and no Walrus data. ` +
         `Choose an empty or new directory with --data-dir <path>.`,
     );
   }
-  // If this fails, opening the store fails too, and says why.
+  // Ignore a failure here. Opening the log store will also fail, and reports the reason.
   if (logNames.some((name) => !name.startsWith(".."))) await makeDirectory(dataDir).catch(() => {});
 }
 
 /**
- * Makes a node's files readable by their owner only, as new ones are. They hold everybody's messages, and what proves the
- * passwords of users. Older versions left them to all users of the machine, if the directory was open to them.
+ * Restricts a node's existing files to their owner, like new files. They contain all messages and the users'
+ * credentials. Older versions created world-readable files if the directory was world-readable.
  */
 export async function restrictPermissions(dataDir: string, logger: Logger): Promise<void> {
   let files = 0;
@@ -67,15 +67,18 @@ export async function restrictPermissions(dataDir: string, logger: Logger): Prom
     }
   } catch (error) {
     const reason = (error as Error).message;
-    logger.log("warn", "others on this machine may be able to read the data", { dataDir, reason });
+    logger.log("warn", "failed to restrict file permissions; other local users may be able to read the data", {
+      dataDir,
+      reason,
+    });
   }
   if (files > 0) {
-    const text = "others on this machine could read the data: now only the files' owner can";
+    const text = "data files were readable by other local users; restricted them to their owner";
     logger.log("warn", text, { dataDir, files });
   }
 }
 
-/** `null`: the system has no modes, or this is a link that leads nowhere. Synchronous: there may be 20,000 files. */
+/** Returns `null` for a dangling link, or if the platform has no modes. Synchronous: there may be 20,000 files. */
 function modeOf(path: string): number | null {
   try {
     return Deno.statSync(path).mode;
@@ -84,14 +87,14 @@ function modeOf(path: string): number | null {
   }
 }
 
-/** Whether a node may have created a file of that name. */
+/** Returns whether the name is that of a file that a node creates. */
 function isNodeFile(name: string): boolean {
   return isStoreFile(name) || IDENTITY_FILES.includes(name) || name === LOCK_FILE;
 }
 
 /**
- * Finds a file that is not ours in a directory that no node has used. A used directory may hold other files. It may lack
- * the lock file: that is empty, and some backup tools leave it out.
+ * Returns an unrelated file in a directory that no node has used yet. A used directory may contain other files. Its
+ * lock file may be missing, because some backup tools skip empty files.
  */
 async function findUnexpectedFile(
   dataDir: string,
@@ -101,7 +104,7 @@ async function findUnexpectedFile(
   try {
     names = (await Array.fromAsync(Deno.readDir(dataDir))).map((entry) => entry.name);
   } catch {
-    return undefined; // missing or not readable: opening the store says why
+    return undefined; // missing or unreadable; opening the log store reports the reason
   }
   const mayBeOurs = (name: string) =>
     name.startsWith(".") || name === "lost+found" || logNames.includes(name) || isNodeFile(name);
@@ -109,12 +112,12 @@ async function findUnexpectedFile(
   return strange === undefined || await isUsed(dataDir) ? undefined : strange;
 }
 
-/** Whether a node has used the directory. */
+/** Returns whether a node has used the directory. */
 async function isUsed(dataDir: string): Promise<boolean> {
   return await Deno.stat(join(dataDir, LOCK_FILE)).then(() => true, () => hasIndex(dataDir));
 }
 
-/** The mount point that a directory is, or is in, if nothing is mounted there. */
+/** Returns the configured mount point that contains the directory, if it is not mounted. */
 async function findUnmounted(
   dataDir: string,
   tables: typeof MOUNT_TABLES,
@@ -125,20 +128,20 @@ async function findUnmounted(
   return around.find((point) => !mounted!.includes(point));
 }
 
-/** The mount points in such a table. There are none if the system has no such file. */
+/** Returns the mount points in a mount table, or none if the file doesn't exist. */
 async function mountPointsIn(table: string): Promise<string[]> {
   const text = await Deno.readTextFile(table).catch(() => "");
   return text.split("\n").filter((line) => !line.trimStart().startsWith("#"))
     .map((line) => line.trim().split(/\s+/)[1] ?? "")
     .filter((point) => point.startsWith("/"))
-    // Spaces and tabs are written as octal numbers.
+    // Spaces and tabs are escaped in octal.
     .map((point) =>
       point.replace(/\\([0-7]{3})/g, (_, code) => String.fromCharCode(parseInt(code, 8)))
     )
     .map((point) => resolve(point));
 }
 
-/** The file system that the directory is on; `null` if the system doesn't tell. */
+/** Returns the size and free space of the directory's file system, or `null` if they are unavailable. */
 export async function volumeOf(
   directory: string,
 ): Promise<{ sizeBytes: number; freeBytes: number } | null> {
@@ -147,6 +150,6 @@ export async function volumeOf(
     const { bavail, blocks, bsize } = await statfs(directory);
     return { sizeBytes: blocks * bsize, freeBytes: bavail * bsize };
   } catch {
-    return null; // The directory is gone. The node's storage reports that.
+    return null; // The directory no longer exists. The log store reports that.
   }
 }

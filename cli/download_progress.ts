@@ -1,5 +1,5 @@
 /**
- * Shows on stderr how far a download is: a bar on a terminal, and now and then a line elsewhere.
+ * Shows download progress on stderr: a progress bar on a terminal, and periodic lines otherwise.
  *
  * @module
  */
@@ -12,7 +12,7 @@ const TERMINAL_EVERY_MS = 200;
 const LINE_EVERY_MS = 10_000;
 const CLEAR_LINE = "\r\x1b[K";
 
-/** Runs `work`, which tells the bytes that are done so far. The first number that it tells costs it no time. */
+/** Runs `work`, which reports the bytes completed so far. The first reported value is excluded from the rate. */
 export async function withProgress<T>(
   { output, totalBytes }: { output: Output; totalBytes: number },
   work: (onProgress: (bytes: number) => void) => Promise<T>,
@@ -36,7 +36,7 @@ export async function withProgress<T>(
   }
 }
 
-/** `[######                  ]  25 %  1.0 GB of 4.0 GB, 200 MB/s, 15 s left`. */
+/** Formats a progress line: `[######                  ]  25 %  1.0 GB of 4.0 GB, 200 MB/s, 15 s left`. */
 export function progressText(
   { bytesPerMs, done, totalBytes }: { done: number; totalBytes: number; bytesPerMs: number },
 ): string {

@@ -1,7 +1,7 @@
 /**
  * `walrus dump`: prints a topic's messages from the disk of a stopped node.
  *
- * It saves messages when too few nodes are left for a working cluster.
+ * Operators use it to salvage messages when too few nodes remain to form a quorum.
  *
  * @module
  */
@@ -32,20 +32,20 @@ import { EXIT, FailureError, type Output, type Paint, type SegmentRange } from "
 import { type FormatFlags, messagePrinter } from "./shell/message_format.ts";
 import { mustBeStore } from "./verify.ts";
 
-/** Bytes of one write. A system call for each message would cost more than reading it. */
+/** Size of the output buffer. One system call per message would cost more than reading the message. */
 const WRITE_BYTES = 64 * 1024;
 
 /** Flags of `walrus dump`. */
 export interface DumpFlags extends FormatFlags {
   dataDir: string;
-  /** Only these segments. A directory that the library made has none. */
+  /** Restricts the output to these segments. A directory created by the embedded library has no segments. */
   segments?: SegmentRange;
 }
 
 /**
- * Prints everything that can be read, segment by segment. A summary goes to stderr.
+ * Prints all readable messages, segment by segment, and writes a summary to stderr.
  *
- * @returns The exit code: 0 if everything could be read, 1 if something could not, 3 if there is nothing.
+ * @returns The exit code: 0 if all data was readable, 1 if some was not, 3 if the topic was not found.
  * @throws {FailureError | DiskError | ForeignDirectoryError}
  */
 export async function runDump(topic: string, flags: DumpFlags, output: Output): Promise<number> {
@@ -64,7 +64,7 @@ export async function runDump(topic: string, flags: DumpFlags, output: Output): 
     const onUnreadable = (messages: number) => void (counts.unreadable += messages);
     for (const { headers, key, timestampMs, value } of messagesOf(record, { onUnreadable })) {
       counts.count++;
-      // Offsets are left out: `put` would give other ones.
+      // Omit the offsets, because `put` assigns new ones.
       print({ headers, key, timestampMs: timestampMs < 0 ? null : timestampMs, value });
     }
   };
@@ -75,7 +75,7 @@ export async function runDump(topic: string, flags: DumpFlags, output: Output): 
     });
   let report: VerifyReport | null;
   try {
-    // From the first transaction on it only looks for markers, and reads that part again then.
+    // After the first transactional batch, this pass only collects markers. A second pass prints the remainder.
     let printed = 0, hasTransactions = false;
     report = await read((log, offset, entry) => {
       hasTransactions ||= producerOf(log, entry) !== null;
@@ -88,14 +88,14 @@ export async function runDump(topic: string, flags: DumpFlags, output: Output): 
   } finally {
     await disk.close();
   }
-  if (report === null) throw new FailureError(`${dataDir} holds no Walrus data.`);
+  if (report === null) throw new FailureError(`${dataDir} contains no Walrus data.`);
   output.error(`${describe(topic, counts, report)}\n`);
   const isWhole = counts.unreadable === 0 && report.missing.length === 0 &&
     report.bad.every(({ kind }) => kind === "torn");
   return !isWhole ? EXIT.failure : report.logs.length === 0 ? EXIT.empty : EXIT.ok;
 }
 
-/** Names the producer and partition of a transactional batch or a marker; `null`: it is another record. */
+/** Returns a key for the producer and partition of a transactional batch or marker, or `null` for other records. */
 function producerOf(
   log: string,
   { bytes, end, isBatch, isBlank, start }: VisitedEntry,
@@ -104,12 +104,12 @@ function producerOf(
   return isInside ? `${producerIdOf(bytes, start)} ${parseSegmentLogName(log)?.partition}` : null;
 }
 
-/** How transactions have ended. A batch belongs to the next marker of its producer. */
+/** Tracks transaction outcomes. The producer's next marker determines the outcome of a batch. */
 class Outcomes {
-  /** By {@link producerOf}: whether each marker aborts, and how many of them the second reading has passed. */
+  /** Markers by {@link producerOf} key: whether each is an abort, and how many the second pass has read. */
   readonly #markers: Map<string, { areAborts: boolean[]; passed: number }> = new Map();
 
-  /** For each record of the first reading. */
+  /** Records a transaction marker. Called for each record in the first pass. */
   note(log: string, entry: VisitedEntry): void {
     const producer = entry.isBlank ? producerOf(log, entry) : null;
     if (producer === null) return;
@@ -118,7 +118,7 @@ class Outcomes {
     markers.areAborts.push(isAbortMarker(entry.bytes, entry.start));
   }
 
-  /** For each record of the second one. */
+  /** Returns the outcome of a record. Called for each record in the second pass. */
   of(log: string, entry: VisitedEntry): "aborted" | "committed" | "undecided" {
     const producer = producerOf(log, entry);
     if (producer === null) return "committed";
@@ -133,8 +133,8 @@ class Outcomes {
 }
 
 /**
- * The logs of a topic, or of one partition (`logs/3`): its segments in order, one partition after the other. In a
- * directory that the library made, a topic has a single log.
+ * Returns the logs of a topic or partition (`logs/3`), ordered by partition and segment. In a directory created by the
+ * embedded library, each topic has a single log.
  */
 function logsOf(
   name: string,
@@ -165,9 +165,9 @@ function describe(
   { logs, bad, missing }: VerifyReport,
 ): string {
   const hasLostLogs = bad.some(({ log }) => log === COLD_LIST_NAME);
-  const absent = [...missing, ...hasLostLogs ? ["The index of sealed logs is damaged"] : []]
-    .map((text) => `\n${text}: there may be more messages`).join("");
-  if (logs.length === 0) return `This disk has nothing of topic ${topic}.${absent}`;
+  const absent = [...missing, ...hasLostLogs ? ["The index of sealed logs is corrupt"] : []]
+    .map((text) => `\n${text}: some messages may be missing`).join("");
+  if (logs.length === 0) return `No data for topic ${topic} found on this disk.${absent}`;
   const targets = logs.flatMap(({ name }) => parseSegmentLogName(name) ?? []);
   const byPartition = Map.groupBy(targets, ({ partition }) => partition);
   const segments = [...byPartition].map(([partition, found]) => {
@@ -180,17 +180,17 @@ function describe(
     .map(({ log, firstPosition, endPosition }) =>
       `\n${log}: positions ${firstPosition} to ${endPosition - 1} can't be read`
     );
-  if (unreadable > 0) lost.push(`\n${unreadable} more are in batches that can't be unpacked`);
+  if (unreadable > 0) lost.push(`\n${unreadable} more are in batches that can't be decompressed`);
   if (aborted > 0) lost.push(`\n${aborted} more were aborted`);
   if (undecided > 0) {
     lost.push(
-      `\n${undecided} of them are in transactions whose end isn't here: they may be aborted`,
+      `\n${undecided} of them are in transactions with no marker on this disk, and may have been aborted`,
     );
   }
   return `${count} messages${places}${lost.join("")}${absent}`;
 }
 
-/** `1–3, 5`. */
+/** Formats sorted numbers as ranges: `1–3, 5`. */
 function rangesOf(numbers: readonly number[]): string {
   const ranges: [first: number, last: number][] = [];
   for (const number of numbers) {
@@ -201,7 +201,7 @@ function rangesOf(numbers: readonly number[]): string {
   return ranges.map(([first, last]) => first === last ? `${first}` : `${first}–${last}`).join(", ");
 }
 
-/** Collects many messages into one write. */
+/** An {@link Output} that buffers many messages into one write. */
 export class BufferedOutput implements Output {
   readonly isTerminal: boolean;
   readonly paint: Paint;

@@ -1,5 +1,5 @@
 /**
- * What the log of a node suggests to those who just try it.
+ * The getting-started hints that a node logs in `--dev` mode.
  *
  * @module
  */
@@ -7,14 +7,14 @@
 import { ADDRESS_DEFAULT } from "./common/mod.ts";
 import type { ServePlan } from "./serve_options.ts";
 
-/** Returns the lines. @param program How the user calls this program. */
+/** Returns the hint lines. @param program The command that the user runs to invoke this program. */
 export function firstSteps(
   program: string,
   { address, passwordFile, tls }: { address: string } & Pick<ServePlan, "passwordFile" | "tls">,
 ): string[] {
   const words = [program, "cli"];
   if (address !== ADDRESS_DEFAULT) words.push("--addr", address);
-  // Without an authority, it may be a certificate that nobody else has signed.
+  // Without a CA, assume that the certificate is self-signed.
   if (tls !== null) words.push("--tls-ca", tls.authority ?? tls.certificate);
   if (passwordFile !== null) words.push("--password-file", passwordFile);
   const cli = words.join(" ");

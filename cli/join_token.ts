@@ -1,5 +1,5 @@
 /**
- * `walrus join-token`: makes a token with which a new node can join, from the data directory of a member.
+ * `walrus join-token`: creates a join token for a new node from the data directory of a cluster member.
  *
  * @module
  */
@@ -9,10 +9,10 @@ import { makeJoinToken } from "../server/cluster/membership/cluster_keys.ts";
 import { type Identity, IDENTITY_FILES } from "../server/cluster/membership/identity.ts";
 import { FailureError, systemReason } from "./common/mod.ts";
 
-/** How long a token can be used, milliseconds. */
+/** Validity period of a token, in milliseconds. */
 const TOKEN_MS = 30 * 60_000;
 
-/** Makes a token. The node may be running. @throws {FailureError} */
+/** Creates a join token. The node may be running. @throws {FailureError} */
 export async function newJoinToken(dataDir: string, nowMs: number = Date.now()): Promise<string> {
   const path = join(dataDir, IDENTITY_FILES.at(-1)!);
   let identity: Partial<Identity>;
@@ -20,10 +20,10 @@ export async function newJoinToken(dataDir: string, nowMs: number = Date.now()):
     identity = JSON.parse(await Deno.readTextFile(path));
   } catch (error) {
     throw new FailureError(
-      `Can't read ${path}: ${systemReason(error)}. Give the data directory of a node on this ` +
-        `machine, and run this as its user, or as root.`,
+      `Can't read ${path}: ${systemReason(error)}. Specify the data directory of a node on this ` +
+        `host, and run this command as root or as the node's OS user.`,
     );
   }
   if (identity.secret) return makeJoinToken(identity.secret, nowMs + TOKEN_MS);
-  throw new FailureError(`The node of ${dataDir} has not joined a cluster yet.`);
+  throw new FailureError(`The node in ${dataDir} has not joined a cluster yet.`);
 }

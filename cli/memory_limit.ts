@@ -1,5 +1,5 @@
 /**
- * Finds the memory budget of `walrus serve`: from `--memory`, the cgroup's limit, or the machine.
+ * Determines the memory budget of `walrus serve` from `--memory`, the cgroup limit, or the host's memory.
  *
  * @module
  */
@@ -10,13 +10,13 @@ import type { Logger } from "../world/mod.ts";
 import { readTextOrNull } from "../world/real/mod.ts";
 
 const MIB = 1024 * 1024;
-/** Part of a machine's memory that a node takes by default. The rest is for the page cache and other programs. */
+/** Default fraction of host memory for a node. The remainder is left for the page cache and other processes. */
 const MACHINE_FRACTION = 1 / 2;
 
-/** What limits the process, in bytes. */
+/** The memory limits of the process, in bytes. */
 export interface MemoryLimits {
   readonly machineBytes: number;
-  /** `Infinity`: no cgroup has a limit. */
+  /** `Infinity` if no cgroup sets a limit. */
   readonly cgroupBytes: number;
 }
 
@@ -29,14 +29,14 @@ export function readMemoryLimits(): MemoryLimits {
 }
 
 /**
- * Returns the lowest memory limit of the process's cgroup and its visible ancestors, for version 1 or 2. With version 2,
- * `memory.high` counts, too: above it, the kernel slows the process down.
+ * Returns the lowest memory limit of the process's cgroup and its visible ancestors, for cgroup v1 or v2. In v2,
+ * `memory.high` also counts, because the kernel throttles the process above it.
  */
 export function cgroupLimitBytes(read: ReadText): number {
   const limits = [Infinity];
   const memberships = (read("/proc/self/cgroup") ?? "").split("\n");
   for (const mount of (read("/proc/self/mountinfo") ?? "").split("\n")) {
-    // The fields are those of proc_pid_mountinfo(5).
+    // See proc_pid_mountinfo(5) for the fields.
     const [mountFields = "", systemFields = ""] = mount.split(" - ");
     const [, , , root = "", mountPoint = ""] = mountFields.split(" ");
     const [type, , options = ""] = systemFields.split(" ");
@@ -44,7 +44,7 @@ export function cgroupLimitBytes(read: ReadText): number {
     if (!isV1 && type !== "cgroup2") continue;
     const pattern = isV1 ? /^\d+:(?:[^:]*,)?memory(?:,[^:]*)?:(.*)$/ : /^0::(.*)$/;
     const path = memberships.map((line) => pattern.exec(line)?.[1]).find(Boolean) ?? "/";
-    // In a container, the mount point may be the container's cgroup, while the path is that of the host.
+    // In a container, the mount point may be the container's cgroup, while the path is relative to the host's root.
     const names = path.startsWith(root) ? path.slice(root.length).split("/").filter(Boolean) : [];
     for (let depth = 0; depth <= names.length; depth++) {
       for (const file of isV1 ? ["memory.limit_in_bytes"] : ["memory.max", "memory.high"]) {
@@ -57,7 +57,7 @@ export function cgroupLimitBytes(read: ReadText): number {
 }
 
 /**
- * Returns the budget in bytes, and logs where it comes from.
+ * Returns the memory budget in bytes, and logs its source.
  *
  * @param flagBytes The value of `--memory`, or `null`.
  */
@@ -68,8 +68,8 @@ export function chooseMemoryBytes(
   const [wantedBytes, source] = flagBytes !== null
     ? [flagBytes, "--memory"]
     : cgroupBytes < machineBytes
-    ? [cgroupBytes, "the cgroup's limit"]
-    : [MACHINE_FRACTION * machineBytes, "half of the machine's memory"];
+    ? [cgroupBytes, "cgroup limit"]
+    : [MACHINE_FRACTION * machineBytes, "half of host memory"];
   const bytes = Math.max(MEMORY_BYTES_MIN, MIB * Math.floor(wantedBytes / MIB));
   logger.log("info", `Memory budget: ${mibText(bytes)}`, { source });
   const limitBytes = Math.min(cgroupBytes, machineBytes);
@@ -79,7 +79,7 @@ export function chooseMemoryBytes(
       : "lower --memory, or raise the limit";
     logger.log(
       "warn",
-      `the process may use only ${mibText(limitBytes)}, so the kernel may kill it: ${advice}`,
+      `memory budget exceeds the process limit of ${mibText(limitBytes)}; the kernel may kill the node: ${advice}`,
     );
   }
   return bytes;

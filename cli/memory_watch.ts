@@ -1,9 +1,9 @@
 /**
- * Keeps garbage inside the memory budget (spec/DECISIONS.md, 96).
+ * Keeps the process, including uncollected garbage, within the memory budget (docs/internals/memory.md).
  *
- * The shares bound what is alive. V8 collects by the size of its own heap, frees buffers only then, and glibc keeps
- * what is freed. Neither knows the budget. So this watches the resident size of the whole process, with its worker
- * threads. Near the budget it slows down the work that allocates most, so that V8 can collect without a long pause.
+ * Memory shares bound only live data. V8 schedules collections by heap size and frees buffers only then, and glibc
+ * retains freed memory. Neither is aware of the budget. So this module monitors the resident size of the process,
+ * including worker threads. Near the budget it throttles allocation-heavy work, so that V8 can collect incrementally.
  *
  * @module
  */
@@ -14,88 +14,88 @@ import { type GarbageCollector, trimMalloc, unmapLargeBuffers } from "./garbage_
 
 const MIB = 1024 * 1024;
 /**
- * The collections, from the cheapest to the last resort. Each is due when the process is above the part `from` of the
- * budget, and has grown by the part `growth` since the last one of its kind.
+ * The collection types, from cheapest to most expensive. A collection is due when the resident size exceeds `from` and
+ * has grown by `growth` since the last collection of that type. Both are fractions of the budget.
  */
 const COLLECTIONS = {
-  /** Only the young generation. Most long messages die there. */
+  /** Collects only the young generation, where most large messages die. */
   young: { from: 0.65, growth: 0.025, method: "collectYoung" },
-  /** The whole heap, in steps. It follows a young collection that has not freed enough. */
+  /** Collects the entire heap incrementally. Follows a young collection that didn't free enough. */
   incremental: { from: 0.72, growth: 0.06, method: "begin" },
-  /** The whole heap, while the node stands still. Only memory that the kernel can't evict counts for this one. */
+  /** Collects the entire heap in one pause. Its threshold applies only to memory that the kernel can't evict. */
   full: { from: 0.94, growth: 0.03, method: "collectAll" },
 } as const;
-/** Above this part of the budget, work that allocates megabytes waits for the end of each collection. */
+/** Above this fraction of the budget, work that allocates megabytes waits for each collection to finish. */
 const TIGHT_FROM = 0.78;
-/** Above this part there is no room for a large step: one with a message of 16 MiB takes up to 70 MiB. */
+/** Above this fraction there is no headroom for a large step. Processing a 16 MiB message can use 70 MiB. */
 const PRESSURE_FROM = 0.89;
 /**
- * But a large step fits while the memory that the kernel can't evict is below this part. The kernel may have to evict
- * code for it, so it happens only after this pause, in milliseconds.
+ * A large step still fits while unevictable memory is below the fraction `below`. The kernel may have to evict code
+ * pages for it, so such steps are delayed by `pauseMs`.
  */
 const EVICTION = { below: 0.82, pauseMs: 5000 } as const;
-/** Without room, this growth makes an incremental collection due. */
+/** Growth that triggers an incremental collection while there is no headroom. */
 const PRESSURE_GROWTH = 0.025;
 /**
- * After this time without room, a full collection makes room, in milliseconds: it also shrinks V8's heap. ⛔ It comes
- * before the longest pause below ends. Otherwise a large step would begin at the limit.
+ * Time without headroom after which a full collection runs, which also shrinks the V8 heap. ⛔ It must be shorter than
+ * the longest delay in `LARGE_STEP_PAUSES`. Otherwise a large step would start at the limit.
  */
 const PRESSURE_MS_MAX = 28_000;
-/** The pause after a large step, by the part of the budget above which it applies. It ends when memory is free again. */
+/** Delay after a large step, by the budget fraction above which it applies. It ends early if memory is freed. */
 const LARGE_STEP_PAUSES = [
   { from: PRESSURE_FROM, pauseMs: 30_000 },
   { from: 0.85, pauseMs: 1000 },
   { from: TIGHT_FROM, pauseMs: 200 },
 ] as const;
-/** While memory is tight, an incremental collection is repeated once after this time, in milliseconds. */
+/** While memory is tight, an incremental collection is repeated once after this delay. */
 const FOLLOW_UP_MS = 300;
-/** V8 frees buffers in the background, for about this long after a collection, in milliseconds. */
+/** Approximate time for which V8 keeps freeing buffers in the background after a collection. */
 const SWEEP_MS = 15;
-/** The fastest growth that was measured, in bytes per millisecond. */
+/** The highest measured growth rate of the resident size. */
 const BYTES_PER_MS = 2 * MIB;
 const INTERVAL_MS = { min: 10, max: 2000 } as const;
-/** Minimum time between two warnings, in milliseconds. */
+/** Minimum interval between warnings. */
 const WARNING_INTERVAL_MS = 600_000;
 
-/** A row of {@link COLLECTIONS}. */
+/** A collection type in {@link COLLECTIONS}. */
 export type Collection = keyof typeof COLLECTIONS;
 
-/** One measurement of the process. */
+/** A measurement of the process's memory use. */
 export interface MemorySample {
   readonly nowMs: number;
   readonly residentBytes: number;
-  /** The part of it that is mapped from files, and that the kernel can evict. */
+  /** The file-backed portion of the resident size, which the kernel can evict. */
   readonly fileBytes: number;
   /** Whether an incremental collection is in progress. */
   readonly isCollecting: boolean;
 }
 
-/** What to do after a measurement. */
+/** The action to take after a measurement. */
 export interface Remedy {
   readonly collection: Collection | null;
   readonly throttle: Throttle;
 }
 
-/** Decides when to collect. Live data above a threshold must cause neither endless collections nor an endless wait. */
+/** Decides when to collect. Live data above a threshold must not cause endless collections or endless throttling. */
 export class MemoryPressure {
   readonly #budgetBytes: number;
-  /** The lowest resident size since the last collection of each kind. */
+  /** Lowest resident size since the last collection of each type. */
   readonly #lowestBytes = { young: 0, incremental: 0, full: 0 };
-  /** Until then the last collection frees memory. */
+  /** Time until which the last collection is still freeing memory. */
   #sweepEndMs = -Infinity;
-  /** The last collection, until the first measurement after its end. */
+  /** Type of the last collection. Cleared by the first measurement after it ends. */
   #last: Collection | null = null;
   #wasStopped = false;
-  /** When a full collection must make room; `null`: there is room. `Infinity`: one has run, and has not helped. */
+  /** Deadline for a full collection. `null` if there is headroom; `Infinity` if one has run and didn't help. */
   #pressureDueMs: number | null = null;
-  /** The step that has caused a collection still uses its memory. So another collection must follow. */
+  /** Whether a second collection is needed, because the step that triggered the first one still held its memory. */
   #isFollowUpDue = false;
 
   constructor(budgetBytes: number) {
     this.#budgetBytes = budgetBytes;
   }
 
-  /** Takes a measurement. */
+  /** Processes a measurement, and returns the action to take. */
   remedyFor(sample: MemorySample): Remedy {
     const { isCollecting, nowMs, residentBytes } = sample;
     if (isCollecting) this.#sweepEndMs = nowMs + SWEEP_MS;
@@ -114,7 +114,7 @@ export class MemoryPressure {
     return { collection, throttle: { isStopped, afterLargeStepMs } };
   }
 
-  /** Time until the next measurement, in milliseconds: before the process can reach the first threshold. */
+  /** Returns the delay until the next measurement, short enough that the first threshold can't be crossed earlier. */
   intervalMs(residentBytes: number): number {
     const freeBytes = COLLECTIONS.young.from * this.#budgetBytes - residentBytes;
     return Math.max(INTERVAL_MS.min, Math.min(INTERVAL_MS.max, freeBytes / BYTES_PER_MS));
@@ -149,7 +149,7 @@ export class MemoryPressure {
       this.#isFollowUpDue = false;
       if (isTight) return "incremental";
     }
-    // ⛔ Stopped work gets one interval before the next round. Other garbage could keep it waiting forever.
+    // ⛔ Let stopped work run for one interval before the next collection. Otherwise other garbage could starve it.
     return (isYoungDue || isIncrementalDue) && !this.#wasStopped ? "young" : null;
   }
 
@@ -163,7 +163,7 @@ export class MemoryPressure {
   }
 }
 
-/** Runs until the process ends, and doesn't keep it from ending. */
+/** Monitors memory use until the process exits. The timer doesn't keep the process alive. */
 export function watchMemory(
   budgetBytes: number,
   { collector, logger, turns }: { collector: GarbageCollector; logger: Logger; turns: Scheduler },
@@ -171,7 +171,7 @@ export function watchMemory(
   const pressure = new MemoryPressure(budgetBytes);
   let isUnmapping = false;
   const warnings = new LogLimiter({ intervalMs: WARNING_INTERVAL_MS });
-  /** When glibc is trimmed next; `null`: nothing was collected since the last time. */
+  /** Time of the next `malloc_trim`, or `null` if no collection has run since the last one. */
   let trimMs: number | null = null;
   const measure = () => {
     const nowMs = performance.now();
@@ -192,7 +192,7 @@ export function watchMemory(
       trimMs ??= nowMs + SWEEP_MS;
     }
     if (rss - fileBytes > budgetBytes && warnings.admit(nowMs)) {
-      logger.log("warn", "this node uses more memory than its budget: raise --memory", {
+      logger.log("warn", "memory use exceeds the budget: raise --memory", {
         residentMib: Math.ceil(rss / MIB),
         budgetMib: Math.floor(budgetBytes / MIB),
       });
@@ -203,7 +203,7 @@ export function watchMemory(
   measure();
 }
 
-/** The resident size of mapped files, mostly the runtime's code, in bytes. 0 where the system doesn't report it. */
+/** Returns the resident size of mapped files (mostly the runtime's code) in bytes, or 0 if it is unavailable. */
 function readFileBytes(): number {
   const status = readTextOrNull("/proc/self/status") ?? "";
   return 1024 * Number(/^RssFile:\s*(\d+) kB$/m.exec(status)?.[1] ?? 0);

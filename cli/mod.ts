@@ -1,6 +1,6 @@
 /**
- * The command line: everything that a person types and reads. It may use every other part; only `main.ts`
- * and the scripts in `tools/` use it.
+ * The `walrus` command line. It may use every other component. Only `main.ts` and the scripts in `tools/` depend on
+ * it.
  *
  * @module
  */

@@ -1,8 +1,8 @@
 /**
- * Makes V8 collect old garbage sooner.
+ * Makes V8 collect the old generation earlier.
  *
- * By itself it waits until the old generation is up to four times as large as what is alive. With 10,000 partitions under load
- * that adds hundreds of MiB, also in buffers that the garbage holds. The flag for this works only on the runtime's command line.
+ * By default V8 lets the old generation grow to as much as four times the live data. With 10,000 partitions under load
+ * that adds hundreds of MiB, including referenced buffers. V8's flag for this works only on the runtime's command line.
  *
  * @module
  */
@@ -11,18 +11,18 @@ import { getHeapSpaceStatistics } from "node:v8";
 import { type GarbageCollector, trimMalloc } from "./garbage_collector.ts";
 
 const LOOK_EVERY_MS = 2000;
-/** A collection stops the node for a time that grows with the heap. So the old generation may grow by both of these. */
+/** The old generation must grow by both amounts before a collection, because the pause grows with the heap size. */
 const GROWTH = { bytes: 10 * 1024 * 1024, share: 1 / 8 } as const;
-/** And so many looks pass between two. */
+/** Minimum number of checks between two collections. */
 const LOOKS_MIN = 3;
 
 /** Decides when a collection is worth its pause. */
 export class GarbageWatch {
-  /** The least that the old generation had since the last collection was asked for. */
+  /** Smallest size of the old generation since the last collection was requested. */
   #leastBytes = Infinity;
   #looks = 0;
 
-  /** Call it regularly with the size of the old generation. */
+  /** Returns whether a collection is due. Call it periodically with the size of the old generation. */
   isDue(oldBytes: number): boolean {
     const least = this.#leastBytes = Math.min(this.#leastBytes, oldBytes);
     const hasGrown = oldBytes - least >= Math.max(GROWTH.bytes, GROWTH.share * least);
@@ -33,7 +33,7 @@ export class GarbageWatch {
   }
 }
 
-/** Runs until the process ends, and doesn't keep it from ending. */
+/** Monitors the old generation until the process exits. The timer doesn't keep the process alive. */
 export function watchOldGarbage(collector: GarbageCollector): void {
   const watch = new GarbageWatch();
   let wasDue = false;

@@ -1,5 +1,5 @@
 /**
- * Opens the moment that the flags name, and says what it has and what it lacks.
+ * Opens the restore point that the flags select, and describes its contents and any missing data.
  *
  * @module
  */
@@ -23,12 +23,12 @@ import { FailureError } from "./common/mod.ts";
 import { counted, grouped } from "./shell/cluster_view.ts";
 import type { BackupFlags, RestoreParts } from "./restore_command.ts";
 
-/** Lines of one kind of warning. */
+/** Maximum number of lines per warning type. */
 const WARNINGS_MAX = 10;
-/** A failing bucket is mentioned so often at most, milliseconds. */
+/** Minimum interval between retry messages for a failing bucket, in milliseconds. */
 const RETRY_NOTE_MS = 10_000;
 
-/** Plans the restore, and closes the bucket when `use` has ended. */
+/** Plans the restore, passes the plan to `use`, and then closes the bucket. */
 export async function withPlan<T>(
   { at, cluster, from, runningId, topic }: BackupFlags & { topic?: string; runningId?: string },
   { output, worker }: RestoreParts,
@@ -39,7 +39,7 @@ export async function withPlan<T>(
   const store = openBucket(from, worker);
   const notes = new LogLimiter({ intervalMs: RETRY_NOTE_MS });
   const onRetry = ({ message }: Error) => {
-    if (notes.admit(clock.nowMs())) output.error(`Trying again: ${printableText(message)}\n`);
+    if (notes.admit(clock.nowMs())) output.error(`Retrying: ${printableText(message)}\n`);
   };
   try {
     const backup = await Backup.open(
@@ -51,17 +51,17 @@ export async function withPlan<T>(
     );
     try {
       const plan = await planRestore(backup, { atMs: at, topic });
-      return await withUntrusted(plan.moment.timeMs, () => use(plan));
+      return await withUntrusted(plan.restorePoint.timeMs, () => use(plan));
     } catch (error) {
       if (!(error instanceof CorruptRestorePointError)) throw error;
       const timeMs = await lastCompleteBefore(backup, {
         timeMs: error.timeMs,
         topic,
-        isDamaged: true,
+        isCorrupt: true,
       });
       const advice = timeMs === null
-        ? `No earlier restore point is complete. --at can choose any from ${
-          isoText(backup.moments[0]!.timeMs)
+        ? `No earlier restore point is complete. The oldest one available for --at is ${
+          isoText(backup.restorePoints[0]!.timeMs)
         } on.`
         : offerText(timeMs);
       throw new FailureError(`${error.message} ${advice}`);
@@ -69,7 +69,7 @@ export async function withPlan<T>(
   } catch (error) {
     if (!(error instanceof ObjectStoreError)) throw error;
     const advice = error.kind === "archived"
-      ? " Have the bucket make it readable. If it is an old segment, --download needed restores without it."
+      ? " Restore the object from archive storage first. If it is an old segment, --download needed skips it."
       : error.advice === undefined
       ? ""
       : ` ${error.advice}.`;
@@ -80,26 +80,26 @@ export async function withPlan<T>(
   }
 }
 
-/** One line: which moment it is, and how much it has. */
-export function restorePointLine({ backup, bytes, moment, partitions }: RestorePlan): string {
+/** Returns a one-line summary of the restore point: its time and size. */
+export function restorePointLine({ backup, bytes, restorePoint, partitions }: RestorePlan): string {
   const topics = new Set(partitions.map(({ info }) => info.topic.name)).size;
-  return `Cluster ${backup.clusterId} as of ${isoText(moment.timeMs)} ` +
-    `(${durationText(Date.now() - moment.timeMs)} ago): ${counted(topics, "topic")}, ` +
+  return `Cluster ${backup.clusterId} as of ${isoText(restorePoint.timeMs)} ` +
+    `(${durationText(Date.now() - restorePoint.timeMs)} ago): ${counted(topics, "topic")}, ` +
     `${counted(partitions.length, "partition")}, ${bytesText(bytes)}\n`;
 }
 
-/** What is known before a download: partitions that aren't as of the moment. */
+/** Returns notes on partitions that are stale or excluded in the restore point. Requires no download. */
 export function notesOf({ cursors, partitions }: RestorePlan): string[] {
   const all = cursors === null ? partitions : [cursors, ...partitions];
   const silent = all.filter(({ status }) => status === "silent");
   const excluded = all.filter(({ info, status }) => status === "excluded" && info.index === 0);
   return [
-    ...few(silent, ({ info }) => `${info.name} did not answer for this moment, and is older`),
+    ...few(silent, ({ info }) => `${info.name} was unresponsive at this restore point, so its data is older`),
     ...few(excluded, ({ info }) => `${info.name} is empty: it has remote.storage.enable=false`),
   ].map((text) => `NOTE ${text}\n`);
 }
 
-/** What the backup lacks. `isInPart`: only some of each range may be missing. */
+/** Describes the data that is missing from the backup. With `isInPart`, each range may be only partly missing. */
 export function lossesOf(
   { lostOffsetsSegments }: RestorePlan,
   holes: readonly Hole[],
@@ -107,25 +107,25 @@ export function lossesOf(
 ): string[] {
   const texts = few(holes, ({ endOffset, firstOffset, partition }) => {
     if (endOffset === firstOffset) {
-      return `${partition}: the backup lacks the state of producers or queues at offset ${firstOffset}`;
+      return `${partition}: the backup is missing producer or queue state at offset ${firstOffset}`;
     }
     const offsets = `offsets ${firstOffset} to ${endOffset - 1}`;
-    return `${partition}: the backup lacks ${isInPart ? "some or all of the " : ""}${offsets}`;
+    return `${partition}: the backup is missing ${isInPart ? "some or all of " : ""}${offsets}`;
   });
   if (lostOffsetsSegments > 0) {
-    texts.push("the backup lacks some commits: groups may be further back than they were");
+    texts.push("the backup is missing some offset commits: groups may resume from older offsets");
   }
   return texts.map((text) => `BAD  ${text}\n`);
 }
 
-/** For a restore point that lacks something: a line that offers the last complete one, or nothing if there is none. */
+/** Returns a line that suggests the latest complete restore point before an incomplete one, or "" if none exists. */
 export async function offerOf(
-  { backup, moment, records }: RestorePlan,
+  { backup, restorePoint, records }: RestorePlan,
   topic?: string,
 ): Promise<string> {
-  const search = { timeMs: moment.timeMs, topic, lostObjects: records.lostObjects };
+  const search = { timeMs: restorePoint.timeMs, topic, lostObjects: records.lostObjects };
   const timeMs = await lastCompleteBefore(backup, search).catch((error) => {
-    // The command has done its work, so an outage only costs the offer.
+    // The command has already done its work, so an outage only suppresses the suggestion.
     if (error instanceof ObjectStoreError) return null;
     throw error;
   });
@@ -133,16 +133,16 @@ export async function offerOf(
 }
 
 function offerText(timeMs: number): string {
-  return `The newest complete restore point before it is --at ${isoText(timeMs)}`;
+  return `The latest complete restore point before this one is --at ${isoText(timeMs)}`;
 }
 
 function few<T>(items: readonly T[], textOf: (item: T) => string): string[] {
   const more = items.length - WARNINGS_MAX;
   const texts = items.slice(0, WARNINGS_MAX).map(textOf);
-  return more > 0 ? [...texts, `and ${grouped(more)} more like these`] : texts;
+  return more > 0 ? [...texts, `and ${grouped(more)} more`] : texts;
 }
 
-/** `1.2 GB`. */
+/** Formats a size, for example `1.2 GB`. */
 export function bytesText(bytes: number): string {
   const unit = Math.min(4, Math.floor(Math.log10(Math.max(1, bytes)) / 3));
   const number = bytes / 1000 ** unit;
@@ -151,7 +151,7 @@ export function bytesText(bytes: number): string {
   }`;
 }
 
-/** `40 s`, `12 min`, `5 h`, `3 days`. */
+/** Formats a duration, for example `40 s`, `12 min`, `5 h` or `3 days`. */
 export function durationText(ms: number): string {
   const seconds = Math.max(0, ms / 1000);
   if (seconds < 120) return `${Math.round(seconds)} s`;

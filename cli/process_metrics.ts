@@ -1,5 +1,5 @@
 /**
- * The metrics that only the program knows: those of its process, and of its certificate.
+ * Metrics of the process and its TLS certificate, which the node itself has no access to.
  *
  * @module
  */
@@ -7,10 +7,10 @@
 import process from "node:process";
 import { counter, defineMetrics, gauge, type Metrics } from "../server/metrics/mod.ts";
 
-/** Declares them. `certificateExpiryMs`: when the certificate expires, milliseconds since 1970; `null` without TLS. */
+/** Defines the metrics. `certificateExpiryMs` returns milliseconds since the Unix epoch, or `null` without TLS. */
 export function processMetrics(certificateExpiryMs: () => number | null): Metrics {
   return [defineMetrics({
-    // Standard names, which dashboards for any program know.
+    // Standard Prometheus names, so that generic dashboards work.
     process_resident_memory_bytes: gauge("Resident memory size.", () => Deno.memoryUsage().rss),
     process_start_time_seconds: gauge(
       "Start time of the process, as Unix time.",
@@ -21,7 +21,7 @@ export function processMetrics(certificateExpiryMs: () => number | null): Metric
       return (user + system) / 1e6;
     }),
     walrus_tls_certificate_expiry_timestamp_seconds: gauge(
-      "Expiry of the TLS certificate, as Unix time. Only with TLS.",
+      "Expiry time of the TLS certificate, as Unix time. Present only if TLS is enabled.",
       () => {
         const endMs = certificateExpiryMs();
         return endMs && endMs / 1000;

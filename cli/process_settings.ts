@@ -1,6 +1,6 @@
 /**
- * The settings of the `walrus serve` process around the node. They are environment variables only: other threads and
- * commands read them, too. The S3 client reads its own, together with AWS' variables (world/real/s3/settings.ts).
+ * Process-level settings of `walrus serve`. They are available only as environment variables, because other threads
+ * and commands also read them. The S3 client reads its settings with the AWS variables (world/real/s3/settings.ts).
  *
  * @module
  */
@@ -14,20 +14,20 @@ export const PROCESS_SETTINGS = defineSettings("process", {
     name: "log",
     type: choice(...LOG_LEVELS, "off"),
     default: "info",
-    description: "Minimum level of the lines that are logged.",
+    description: "Minimum log level.",
   },
   disableUring: {
     name: "disable.io.uring",
-    // As in the original Walrus, 1 switches it on.
+    // As in the original Walrus, the value 1 means true.
     type: { ...BOOLEAN, isValid: () => true, decode: (text) => !/^(0|false|no|off)$/.test(text) },
     default: false,
-    description: "Whether to use plain file calls and the runtime's sockets in place of io_uring.",
+    description: "Whether to use ordinary file I/O and the runtime's sockets instead of io_uring.",
   },
   s3AddressingStyle: {
     name: "s3.addressing.style",
     type: choice("auto", "path", "virtual"),
     default: "auto",
-    description: "Whether the bucket's name is in the path or in the host name.",
+    description: "Whether S3 requests use path-style or virtual-hosted-style addressing.",
   },
   s3Encryption: {
     name: "s3.encryption",
@@ -37,15 +37,15 @@ export const PROCESS_SETTINGS = defineSettings("process", {
   },
   s3KmsKeyId: {
     name: "s3.kms.key.id",
-    type: stringType("a key's id, alias or ARN", () => true),
+    type: stringType("a key id, alias or ARN", () => true),
     default: "",
-    description: "The KMS key for aws:kms.",
+    description: "KMS key for aws:kms encryption.",
   },
   s3Checksum: {
     name: "s3.checksum",
     type: choice("auto", "crc32c", "md5", "none"),
     default: "auto",
-    description: "Checksum that is sent with each upload.",
+    description: "Checksum algorithm for uploads.",
   },
   s3ConditionalWrites: {
     name: "s3.conditional.writes",

@@ -1,10 +1,10 @@
 /**
- * What a node's process does when it gets a signal.
+ * Signal handling for a node's process.
  *
  * | signal | effect |
  * | ------ | ------ |
- * | SIGTERM, SIGINT | the first one shuts the node down gracefully, or cancels its start; the second one ends the process at once, and so does a shutdown that takes too long |
- * | SIGHUP | reads files again ({@link ProcessSignals.onReload}) |
+ * | SIGTERM, SIGINT | Starts a graceful shutdown, or cancels startup. A second signal or a timeout forces an exit. |
+ * | SIGHUP | Reloads files ({@link ProcessSignals.onReload}). |
  *
  * @module
  */
@@ -12,20 +12,20 @@
 import { releaseHeldSignals } from "../ffi/held_signals.ts";
 import { EXIT } from "./common/mod.ts";
 
-/** The executable's launcher sets this when it has blocked signals until this process listens for them. */
+/** Set by the launcher if it has blocked signals until this process installs its handlers. */
 const HELD_VARIABLE = "WALRUS_SIGNALS_HELD";
 
-/** A graceful shutdown takes seconds, unless the disk hangs. Supervisors kill the process after a minute. Milliseconds. */
+/** Timeout of a graceful shutdown, which takes seconds unless the disk hangs. Supervisors kill after a minute. */
 const STOP_MS_MAX = 50_000;
 
-/** A signal asked the process to stop. The message is the signal's name. */
+/** The abort reason when a signal requests a shutdown. The message is the signal name. */
 export class StopRequest extends Error {
   override readonly name = "StopRequest";
 }
 
 /**
- * Listens for signals from its construction on. Before that, a signal ends the process. If the process is the first one
- * of its PID namespace, as in a container, it crashes instead, or the signal has no effect.
+ * Installs the signal handlers on construction. Before that, a signal terminates the process. If the process is PID 1,
+ * as in a container, the signal instead crashes it or is ignored.
  */
 export class ProcessSignals {
   readonly #stop = new AbortController();
@@ -37,9 +37,9 @@ export class ProcessSignals {
     const isWindows = Deno.build.os === "windows";
     for (const signal of isWindows ? ["SIGINT"] as const : ["SIGINT", "SIGTERM"] as const) {
       Deno.addSignalListener(signal, () => {
-        if (this.#stop.signal.aborted) this.#kill(`a second signal came (${signal})`);
+        if (this.#stop.signal.aborted) this.#kill(`received a second signal (${signal})`);
         this.#stop.abort(new StopRequest(signal));
-        const reason = `it did not stop within ${stopMsMax / 1000} s: maybe its disk hangs`;
+        const reason = `shutdown timed out after ${stopMsMax / 1000} s; the disk may be stalled`;
         Deno.unrefTimer(setTimeout(() => this.#kill(reason), stopMsMax));
       });
     }
@@ -51,12 +51,12 @@ export class ProcessSignals {
     if (Deno.env.get(HELD_VARIABLE)) releaseHeldSignals();
   }
 
-  /** Aborts when the process is asked to stop, with a {@link StopRequest} that names the signal. */
+  /** Aborts with a {@link StopRequest} when a signal requests a shutdown. */
   get stop(): AbortSignal {
     return this.#stop.signal;
   }
 
-  /** Sets what is called before the process ends without a graceful shutdown. */
+  /** Sets the callback that runs before a forced exit. */
   onKill(report: (reason: string) => void): void {
     this.#onKill = report;
   }
@@ -66,7 +66,7 @@ export class ProcessSignals {
     Deno.exit(EXIT.failure);
   }
 
-  /** Sets what SIGHUP does. If a SIGHUP came before this call, `reload` runs now. */
+  /** Sets the SIGHUP handler. Runs it immediately if a SIGHUP has already been received. */
   onReload(reload: () => void): void {
     this.#reload = reload;
     if (this.#isReloadDue) reload();

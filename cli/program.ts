@@ -1,7 +1,7 @@
 /**
- * The commands. What a command does is in its own file, which is loaded when the command runs: `walrus cli` doesn't load the
- * server, and `walrus serve` doesn't load the line editor. A command line feels instant only if it answers within 0.1 s,
- * so this file and those that it imports load little (`start_test.ts` checks it).
+ * Defines the top-level commands. Each implementation is imported only when its command runs, so `walrus cli` doesn't
+ * load the server, and `walrus serve` doesn't load the line editor. Commands should respond within 0.1 s, so this file
+ * keeps its static imports small (`start_test.ts` checks this).
  *
  * @module
  */
@@ -37,11 +37,11 @@ import { type BuildInfo, describeVersion } from "./version.ts";
 export interface ProgramOptions {
   /** Default: the process's stdout and stderr. */
   output?: Output;
-  /** How the executable was built; `null` when the program runs from source. */
+  /** Build information of the executable, or `null` when running from source. */
   build?: BuildInfo | null;
   /** Returns the files of the web console. Default: they are built from source. */
   loadConsole?: () => Promise<ConsoleFiles>;
-  /** Default: the worker's source. */
+  /** Locates the code of worker threads. Default: their source files. */
   worker?: WorkerSource;
 }
 
@@ -72,18 +72,18 @@ async function buildConsole(): Promise<ConsoleFiles> {
   return await loadConsole();
 }
 
-/** What the commands work with. */
+/** Dependencies of the commands. */
 export interface ProgramParts {
   output: Output;
   build: BuildInfo | null;
   /** Default: the files are built from source. */
   loadConsole?: () => Promise<ConsoleFiles>;
   worker?: WorkerSource;
-  /** Called with the exit code of a command, if that may not be 0. */
+  /** Called with the exit code of a command that can exit with a non-zero code. */
   onExitCode: (code: number) => void;
 }
 
-/** A command with many flags. They are loaded only if they are needed. */
+/** A command with many flags, whose definition is loaded only on demand. */
 interface LargeCommand {
   name: string;
   summary: string;
@@ -93,12 +93,12 @@ interface LargeCommand {
 const LARGE_COMMANDS: readonly LargeCommand[] = [
   {
     name: "serve",
-    summary: "Run a node, for Walrus clients and Kafka clients on one port.",
+    summary: "Run a node. It serves Walrus and Kafka clients on one port.",
     load: loadServeCommand,
   },
   {
     name: "cli",
-    summary: "Send a command to a cluster. Without a command, open a prompt.",
+    summary: "Send a command to a cluster, or start an interactive shell.",
     load: async ({ onExitCode, output }) => {
       const { makeShellCommand } = await import("./shell/mod.ts");
       return makeShellCommand(output, onExitCode);
@@ -120,7 +120,7 @@ async function loadServeCommand(
   const { makeServeCommand, planServe } = await import("./serve_options.ts");
   return makeServeCommand().action(async (flags: ServeFlags) => {
     const plan = planServe({ machine: Deno.hostname(), ...flags }, (name) => Deno.env.get(name));
-    // Before the server is loaded: that takes time, and a signal may come meanwhile.
+    // Install the signal handlers first, because a signal may arrive while the server modules load.
     const { ProcessSignals } = await import("./process_signals.ts");
     const signals = new ProcessSignals();
     const { serve } = await import("./serve.ts");
@@ -129,14 +129,14 @@ async function loadServeCommand(
   });
 }
 
-/** Makes the commands with their flags. Large ones that are not needed have only a name and a summary. */
+/** Builds the command tree. Large commands that aren't needed get only a name and a summary. */
 export async function makeProgram(
   parts: ProgramParts,
   isNeeded: (name: string) => boolean = () => true,
 ): Promise<Command> {
   const { build, output } = parts;
   const program = new Command("walrus")
-    .description("A distributed log: append messages to topics, read them back in order.")
+    .description("A distributed log: append messages to topics and read them back in order.")
     .option("-V, --version", "print the version")
     .addHelpText("after", HELP_EXAMPLES);
   for (const { load, name, summary } of LARGE_COMMANDS) {
@@ -144,18 +144,18 @@ export async function makeProgram(
     program.addCommand(command.description(summary));
   }
   program.addCommand(
-    makeRestoreCommand(parts).description("Bring a cluster or a topic back from its backup."),
+    makeRestoreCommand(parts).description("Restore a cluster or a topic from a backup."),
   );
   program.addCommand(makeVerifyCommand(parts));
   program.addCommand(makeCheckBucketCommand(parts));
   program.addCommand(makeDumpCommand(parts));
   program.addCommand(makeJoinTokenCommand(output));
   program.command("version")
-    .description("Print the version, the disk backend and how this program was built.")
+    .description("Print the version, the disk backend and build information.")
     .addHelpText("after", VERSION_HELP)
     .action(async () => output.out(await describeVersion(build)));
   program.command("completions")
-    .description("Print a script that lets a shell complete walrus commands.")
+    .description("Print a shell completion script.")
     .addArgument(new Argument("<shell>").choices(SHELLS))
     .addHelpText("after", COMPLETIONS_HELP)
     .action((shell: string) => output.out(completionsFor(shell, program)));
@@ -165,7 +165,7 @@ export async function makeProgram(
   return program;
 }
 
-/** How this process was started from source. npx sets the variable; then there may be no `deno`. */
+/** Returns the command prefix for running from source. Under npx, `deno` may not be on the path. */
 function taskCommand(): string {
   const isNpx = Deno.env.get("npm_command") === "exec";
   return isNpx ? `npx -y deno@${Deno.version.deno} task` : "deno task";
@@ -174,7 +174,7 @@ function taskCommand(): string {
 function makeVerifyCommand(parts: ProgramParts): Command {
   const { onExitCode, output } = parts;
   const command = new Command("verify")
-    .description("Check all data of a stopped node or of a backup, and report what is damaged.")
+    .description("Check the data of a stopped node or a backup for corruption.")
     .option("--data-dir <path>", "the node's data directory", "./data")
     .option("--json", "print the report as JSON")
     .addHelpText("after", VERIFY_HELP);
@@ -191,8 +191,8 @@ function makeVerifyCommand(parts: ProgramParts): Command {
 
 function makeCheckBucketCommand(parts: ProgramParts): Command {
   return new Command("check-bucket")
-    .description("Test a bucket with all requests that a node sends, and say what to change.")
-    .argument("<url>", "s3://name/folder or file:///path, as in --bucket", bucketUrl)
+    .description("Test that a bucket supports all requests that a node sends.")
+    .argument("<url>", "s3://bucket/prefix or file:///path, as in --bucket", bucketUrl)
     .option("--json", "print the report as JSON")
     .addHelpText("after", CHECK_BUCKET_HELP)
     .action(async (url: string, { json = false }: { json?: boolean }) => {
@@ -204,7 +204,7 @@ function makeCheckBucketCommand(parts: ProgramParts): Command {
 function makeDumpCommand(parts: ProgramParts): Command {
   const { onExitCode, output } = parts;
   const command = new Command("dump")
-    .description("Print a topic's messages from the disk of a stopped node, or from a backup.")
+    .description("Print a topic's messages from a stopped node's disk or a backup.")
     .argument("<topic>", "a topic, or one partition: logs/3")
     .option("--data-dir <path>", "the node's data directory", "./data")
     .option("--segments <from-to>", "print only these segments: 4, 4-9 or 4-", segmentRange)
@@ -222,8 +222,8 @@ function makeDumpCommand(parts: ProgramParts): Command {
 
 function makeJoinTokenCommand(output: Output): Command {
   return new Command("join-token")
-    .description("Print a token with which a new node can join a cluster that has users.")
-    .option("--data-dir <path>", "data directory of a node of the cluster", "./data")
+    .description("Print a token that lets a new node join a cluster with users.")
+    .option("--data-dir <path>", "data directory of a cluster member", "./data")
     .addHelpText("after", JOIN_TOKEN_HELP)
     .action(async ({ dataDir }: { dataDir: string }) => {
       const { newJoinToken } = await import("./join_token.ts");
@@ -232,19 +232,19 @@ function makeJoinTokenCommand(output: Output): Command {
 }
 
 const JOIN_TOKEN_HELP = `
-Run it on the machine of any node. The token is valid for 30 minutes. A node
-that has the cluster's --password-file needs none.
+Run this command on the host of any node. The token is valid for 30 minutes.
+A node that has the cluster's --password-file doesn't need a token.
 
 Examples:
   walrus join-token --data-dir ./data/1
   walrus serve --node-id 4 --join db1:6000 --join-token <token>`;
 
 const DUMP_HELP = `
-Use it to save messages when too few nodes are left for a working cluster. It
-prints what is on this disk: segments that only other nodes hold are missing,
+Use this command to salvage messages when too few nodes remain for a quorum.
+It prints only local data: segments without a replica on this disk are missing,
 and the last messages may never have been acknowledged.
 
-Exit codes: 0 everything was read, 1 something can't be read, 3 nothing found.
+Exit codes: 0 success, 1 some data is unreadable, 3 no data found.
 
 Examples:
   walrus dump logs --data-dir ./data/1
@@ -252,7 +252,7 @@ Examples:
   walrus dump logs --from s3://backups/prod --at 2h`;
 
 const VERIFY_HELP = `
-Exit codes: 0 all data is good, 1 something is damaged or can't be checked.
+Exit codes: 0 no problems found, 1 some data is corrupt or can't be checked.
 
 Examples:
   walrus verify --data-dir ./data/1
@@ -260,10 +260,10 @@ Examples:
   walrus verify --from s3://backups/prod`;
 
 const CHECK_BUCKET_HELP = `
-Run it with the user and the environment of a node. No node needs to run. It
-writes about 1,000 small objects and 35 MB into a new folder, and deletes them.
+Use the OS user and environment of a node. No running node is required. The test
+writes about 1,000 small objects and 35 MB under a new prefix, and deletes them.
 
-Exit codes: 0 the bucket works, perhaps with warnings, 1 it doesn't.
+Exit codes: 0 the bucket is usable (possibly with warnings), 1 a check failed.
 
 Examples:
   walrus check-bucket s3://backups/prod
@@ -285,10 +285,10 @@ Examples:
   walrus cli --addr 127.0.0.1:8080 put logs "hello"`;
 
 function reportError(error: unknown, output: Output): number {
-  // The program that reads our output has ended (`walrus cli get t --all | head`).
+  // The reader of our output has exited (`walrus cli get t --all | head`).
   if (error instanceof Deno.errors.BrokenPipe) return EXIT.failure;
   const exitCode = exitCodeOf(error);
-  // The parser has printed its own errors already.
+  // The parser has already printed its own errors.
   const isPrinted = error instanceof Error && error.name === "CommanderError";
   if (!isPrinted) {
     const withStack = Deno.env.get("WALRUS_LOG") === "debug";

@@ -53,7 +53,7 @@ function cliFor(address: string): typeof run {
     // The time of a message differs from run to run.
     result.out = result.out.replaceAll(/"timestamp_ms":\d+,/g, "");
     // On a busy machine it may take too long to connect. Then nothing was done.
-    return /Can't connect to .*: no answer within/.test(result.error) ? await cli(...args) : result;
+    return /Can't connect to .*: timed out after/.test(result.error) ? await cli(...args) : result;
   };
   return cli;
 }
@@ -108,14 +108,14 @@ testCli("walrus cli shows the cluster, and registers topics with settings", asyn
   );
   match(
     (await cli("topics", "replication", "t", "2")).error,
-    /1 to 1 replicas in this cluster, not 2/,
+    /invalid replication factor 2 .* allows 1 to 1/,
   );
   match((await cli("remove-node", "3")).error, /there is no node 3/);
   match((await cli("remove-node", "1")).error, /last/);
   strictEqual((await cli("register", "t", "--config", "fsync")).code, 2);
-  match((await cli("register", "t", "--config", "fsync=often")).error, /fsync=often is invalid/);
+  match((await cli("register", "t", "--config", "fsync=often")).error, /invalid value "often" for fsync/);
   strictEqual((await cli("remove-node", "x")).code, 2);
-  match((await cli("new-backup-folder", "--yes")).error, /this node has no backup: .*--bucket/);
+  match((await cli("new-backup-folder", "--yes")).error, /backup is not configured on this node: .*--bucket/);
 });
 
 testCli(
@@ -166,7 +166,7 @@ testCli("walrus cli trim reports what it deleted, and delete --yes doesn't ask",
   for (const message of ["a", "b", "c"]) await cli("put", "t", message);
   strictEqual((await cli("trim", "t", "2")).out, "OK 2 messages deleted: t begins at 2\n");
   strictEqual((await cli("trim", "t", "1")).out, "OK 0 messages deleted: t begins at 2\n");
-  match((await cli("trim", "t", "4")).error, /4 is beyond 3/);
+  match((await cli("trim", "t", "4")).error, /4 exceeds the high watermark 3/);
   deepStrictEqual(await cli("delete", "t", "--yes"), { code: 0, out: "OK\n", error: "" });
   const gone = await cli("delete", "t", "--yes");
   deepStrictEqual([gone.code, gone.out], [1, ""]);
@@ -280,7 +280,7 @@ testCli("walrus cli groups shows how far groups lag, moves and deletes them", as
     "t/1                1    3    2  -      -\n";
   strictEqual((await cli("groups", "billing")).out, table);
   strictEqual(JSON.parse((await cli("groups", "--json")).out).groups[0].name, "billing");
-  match((await cli("groups", "nobody")).error, /there is no group nobody/);
+  match((await cli("groups", "nobody")).error, /group nobody not found/);
   const reset = ["groups", "reset", "billing", "t/1", "--to"];
   strictEqual(
     (await cli(...reset, "2")).out,
@@ -295,7 +295,7 @@ testCli("walrus cli groups shows how far groups lag, moves and deletes them", as
   );
   deepStrictEqual((await cli(...reset, "tomorrow")).code, 2);
   strictEqual((await cli("groups", "delete", "billing")).out, "OK\n");
-  match((await cli("groups", "delete", "billing")).error, /there is no group billing/);
+  match((await cli("groups", "delete", "billing")).error, /group billing not found/);
 });
 
 Deno.test("offsetsTable() shows the member of each partition", () => {
@@ -469,7 +469,7 @@ testFake("walrus cli warns if the storage of the asked node has failed", async (
   };
   node.httpResponse = () => `HTTP/1.1 200 OK\r\n\r\n${JSON.stringify(page)}`;
   for (const list of ["nodes", "topics"]) {
-    match((await cli(list)).error, /^walrus: the storage of node 1, which was asked, has failed: /);
+    match((await cli(list)).error, /^walrus: storage has failed on the queried node 1: /);
   }
 });
 

@@ -1,5 +1,5 @@
 /**
- * What a running node does at SIGHUP: it reads its certificates and passwords again, and reopens its log files.
+ * SIGHUP handling: a running node reloads its certificates and passwords, and reopens its log files.
  *
  * @module
  */
@@ -7,21 +7,21 @@
 import type { BackgroundJob, JobDefinition } from "../server/common/mod.ts";
 import type { Logger } from "../world/mod.ts";
 
-/** One of these files. If the new file is not usable, `read` throws and changes nothing. */
+/** A file that is reloaded on SIGHUP. If the new file is invalid, `read` throws and has no effect. */
 export interface ReloadedFile {
   name: "log file" | "audit log" | "certificates" | "passwords";
   read: () => void;
 }
 
-/** A file that can't be reloaded would also make the next start fail. So one failure makes `check` fail. */
+/** A file that fails to reload would also fail the next startup, so `check` reports the first failure. */
 export const RELOAD_JOB: JobDefinition = {
   name: "file-reload",
-  impact: "the node uses an old file, and may not start again",
+  impact: "the node still uses the previous file, and may fail to restart",
   advice: "Fix the file, then send SIGHUP to the node",
   graceMs: 0,
 };
 
-/** Reads all files again. If one fails, the others are still read. `job`: `null` while the node starts. */
+/** Reloads all files. One failure doesn't prevent the other reloads. `job` is `null` during startup. */
 export function reloadFiles(
   files: readonly ReloadedFile[],
   { job, logger }: { job: BackgroundJob | null; logger: Logger },
@@ -37,10 +37,10 @@ export function reloadFiles(
       failures.push({ name, reason: (error as Error).message });
     }
   }
-  // Logged last, so that it goes to the new log file.
+  // Log after reloading, so that the line goes to the new log file.
   logger.log("info", "reloaded (SIGHUP)", { files: done.join(", ") || "none" });
   for (const { name, reason } of failures) {
-    logger.log("error", `can't reload the ${name}: the old ones stay in use`, { reason });
+    logger.log("error", `failed to reload the ${name}; keeping the previous version`, { reason });
   }
   for (const { name, reason } of failures) job?.failed(reason, name);
 }

@@ -1,7 +1,7 @@
 /**
- * The commands that read a backup: `walrus restore`, and `dump` and `verify` with `--from`. This file has the flags.
- * `restore_into_directory.ts` makes a data directory, `restore_into_cluster.ts` a topic in a running cluster, and `backup_inspection.ts` only reads.
- * Uses `server/features/backup/restore/`.
+ * Flags of the commands that read a backup: `walrus restore`, and `dump` and `verify` with `--from`.
+ * `restore_into_directory.ts` creates a data directory, `restore_into_cluster.ts` imports a topic into a running
+ * cluster, and `backup_inspection.ts` has the read-only commands. They use `server/features/backup/restore/`.
  *
  * @module
  */
@@ -22,11 +22,11 @@ import {
 } from "./common/mod.ts";
 import type { WorkerSource } from "./workers.ts";
 
-/** Which moment of which backup. */
+/** Flags that select a backup and a restore point. */
 export interface BackupFlags {
   from: string;
   cluster?: string;
-  /** Milliseconds since 1970. */
+  /** Time of the restore point, in milliseconds since the Unix epoch. */
   at?: number;
 }
 
@@ -40,7 +40,7 @@ export interface RestoreFlags extends BackupFlags, AccessFlags {
   addr: Address[];
 }
 
-/** What these commands work with. */
+/** Dependencies of the backup commands. */
 export interface RestoreParts {
   output: Output;
   worker?: WorkerSource | undefined;
@@ -50,56 +50,56 @@ export interface RestoreParts {
 export function addBackupOptions(command: Command, from: string): Command {
   return command
     .option("--from <url>", from, bucketUrl)
-    .option("--at <time>", "as it was then (default: the newest moment)", time)
-    .option("--cluster <id>", "which one, if the bucket has several");
+    .option("--at <time>", "time of the restore point (default: latest)", time)
+    .option("--cluster <id>", "cluster id, if the bucket holds several clusters");
 }
 
-/** Whether `dump` or `verify` is to read a backup. @throws {UsageError} if it has flags for a directory, too. */
+/** Returns whether `dump` or `verify` should read a backup. @throws {UsageError} if the flags conflict. */
 export function namesBackup<Flags extends Partial<BackupFlags>>(
   flags: Flags,
   command: Command,
 ): flags is Flags & BackupFlags {
   const isGiven = (name: string) => command.getOptionValueSource(name) === "cli";
   if (flags.from === undefined && (isGiven("at") || isGiven("cluster"))) {
-    throw new UsageError("--at and --cluster need --from <url>: only a backup has moments.");
+    throw new UsageError("--at and --cluster require --from <url>: they select a restore point.");
   }
   if (flags.from !== undefined && (isGiven("dataDir") || isGiven("segments"))) {
-    throw new UsageError("--from reads a backup: leave --data-dir and --segments out.");
+    throw new UsageError("--from can't be used with --data-dir or --segments.");
   }
   return flags.from !== undefined;
 }
 
-/** Makes `walrus restore`. */
+/** Creates the `restore` command. */
 export function makeRestoreCommand(
   parts: RestoreParts & { onExitCode: (code: number) => void },
 ): Command {
-  const command = addBackupOptions(new Command("restore"), "the nodes' --bucket")
-    .option("--dry-run", "only say what is there, and up to when")
-    .option("--data-dir <path>", "an empty directory (default: ./data)")
-    .option("--node-id <n>", "the node that will use it", integerBetween(1, NODE_ID_MAX), 1)
+  const command = addBackupOptions(new Command("restore"), "backup location (the nodes' --bucket)")
+    .option("--dry-run", "only show what would be restored")
+    .option("--data-dir <path>", "empty target directory (default: ./data)")
+    .option("--node-id <n>", "id of the restored node", integerBetween(1, NODE_ID_MAX), 1)
     .addOption(
-      new Option("--download <what>", "needed: old segments stay in the bucket").choices([
+      new Option("--download <mode>", "needed leaves old segments in the bucket").choices([
         "all",
         "needed",
       ]),
     )
-    .option("--topic <name>", "only this topic")
-    .option("--as <name>", "write it into a running cluster, as this new topic")
-    .addOption(addressOption("with --as: nodes to ask"))
+    .option("--topic <name>", "restore only this topic")
+    .option("--as <name>", "import the topic into a running cluster with this name")
+    .addOption(addressOption("nodes to connect to, with --as"))
     .addHelpText("after", HELP);
   return addAccessOptions(command).action(async (flags: RestoreFlags) => {
     if (flags.from === undefined) {
-      throw new UsageError("walrus restore needs --from <url>: what the nodes had as --bucket.");
+      throw new UsageError("walrus restore requires --from <url>, the --bucket of the original nodes.");
     }
     if (flags.as !== undefined && flags.topic === undefined) {
-      throw new UsageError("--as needs --topic <name>: the topic in the backup.");
+      throw new UsageError("--as requires --topic <name>, the topic in the backup.");
     }
     if (flags.as === undefined && command.getOptionValueSource("addr") === "cli") {
-      throw new UsageError("--addr needs --topic <name> --as <new name>.");
+      throw new UsageError("--addr requires --topic <name> --as <new name>.");
     }
     if (flags.topic !== undefined && !flags.as && !flags.dryRun && flags.dataDir === undefined) {
       throw new UsageError(
-        "--topic needs --as <new name> for a running cluster, or --data-dir <path> for a new one.",
+        "--topic requires --as <new name> for a running cluster, or --data-dir <path> for a new one.",
       );
     }
     const run = flags.dryRun
@@ -111,21 +111,21 @@ export function makeRestoreCommand(
   });
 }
 
-/** A time with a zone may be after this machine's: the bucket has its own clock. */
+/** Parses `--at`. A time with an explicit zone may be in the local future, because the bucket has its own clock. */
 function time(text: string): number {
   const ms = parseTime(text, /\dT.*(Z|[+-]\d\d:\d\d)$/.test(text) ? Infinity : Date.now());
   if (ms !== null) return ms;
   throw new InvalidArgumentError(
-    `It must be in the past, like ${TIME_FORMS}. Without a Z, it is local time.`,
+    `Expected a time in the past, such as ${TIME_FORMS}. Times without a zone are local.`,
   );
 }
 
 const HELP = `
-The directory becomes the first node of a new cluster. The others join it with
-empty disks. After an interruption, run the same command again. Without
---download, it downloads all if that is at most 16 GB and the disk has the room.
+The restored node bootstraps a new cluster. Other nodes join it with empty
+disks. To resume an interrupted restore, run the same command again. By default,
+all data is downloaded if it is at most 16 GB and fits on the disk.
 
-Exit codes: 0 all is back, 1 it has failed, or the backup lacks something.
+Exit codes: 0 success, 1 the restore failed or the backup is incomplete.
 
 Examples:
   walrus restore --from s3://backups/prod --dry-run

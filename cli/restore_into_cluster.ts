@@ -1,5 +1,5 @@
 /**
- * `walrus restore --topic --as`: writes the committed messages of a topic into a running cluster, with their offsets.
+ * `walrus restore --topic --as`: imports a topic's committed messages into a running cluster, preserving offsets.
  *
  * @module
  */
@@ -15,14 +15,14 @@ import type { RestoreFlags, RestoreParts } from "./restore_command.ts";
 import { lossesOf, notesOf, offerOf, restorePointLine, withPlan } from "./opened_backup.ts";
 import { withProgress } from "./download_progress.ts";
 
-/** The last request waits for thousands of logs and for metadata. Milliseconds. */
+/** Request timeout. It is long because the final request waits for thousands of logs and a metadata update. */
 const TIMEOUT_MS = 60_000;
-/** A node deletes an import that gets no request for ten times as long. */
+/** Keep-alive interval. A node deletes an import that is idle for ten times this interval. */
 const KEEP_ALIVE_MS = 60_000;
-/** A request has so many bytes at most, or one record. */
+/** Maximum request size. A larger record is sent in a request of its own. */
 const REQUEST_BYTES = 1024 * 1024;
 
-/** Returns the exit code. @throws {FailureError | RestoreError | ClientError} */
+/** Runs the import and returns the exit code. @throws {FailureError | RestoreError | ClientError} */
 export async function restoreIntoCluster(
   flags: RestoreFlags,
   parts: RestoreParts,
@@ -62,7 +62,7 @@ async function sendAll(
     if (waiting.count > 0) await post(place.partition, place.offset, waiting.bytes);
     waiting.clear();
   };
-  // The search for the ends of transactions may take long. A failure shows with the next request.
+  // Keep the import alive, because scanning for transaction markers can be slow. The next request reports any failure.
   const timer = setInterval(
     () => post(0, plan.partitions[0]!.endOffset).catch(() => {}),
     KEEP_ALIVE_MS,
@@ -87,7 +87,7 @@ async function sendAll(
         }),
     );
     await flush();
-    // A partition without messages goes on where it ended.
+    // An empty partition continues at its previous end offset.
     for (const { endOffset, info: { index, segments } } of plan.partitions) {
       if (endOffset > 0 && segments.every(({ count }) => count === 0)) await post(index, endOffset);
     }

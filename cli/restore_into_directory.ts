@@ -1,5 +1,5 @@
 /**
- * `walrus restore`: makes the data directory of a new cluster's first node.
+ * `walrus restore`: creates the data directory for the bootstrap node of a new cluster.
  *
  * @module
  */
@@ -28,10 +28,10 @@ import {
 } from "./opened_backup.ts";
 import { withProgress } from "./download_progress.ts";
 
-/** By default, a backup of up to so many bytes is downloaded whole: that takes minutes, and the nodes need no bucket. */
+/** By default, backups up to this size are downloaded completely. That takes minutes, and no bucket is then needed. */
 const DOWNLOADED_BYTES_MAX = 16e9;
 
-/** Returns the exit code. @throws {FailureError | RestoreError | DiskError} */
+/** Runs the restore and returns the exit code. @throws {FailureError | RestoreError | DiskError} */
 export async function restoreIntoDirectory(
   flags: RestoreFlags,
   parts: RestoreParts,
@@ -57,23 +57,23 @@ export async function restoreIntoDirectory(
         if (error instanceof RestoreError) throw error;
         const why = describeError(error, { withStack: false }).replace(/\.$/, "");
         throw new FailureError(
-          `${why}. The restore has not finished, so no node starts with ${dataDir}. ` +
-            "Run the same command again: it keeps what it has downloaded.",
+          `${why}. The restore is incomplete, so a node can't start from ${dataDir}. ` +
+            "Run the same command again to resume it.",
         );
       });
       const losses = lossesOf(plan, holes);
-      const how = losses.length > 0 ? "Restored all the rest" : "Restored";
+      const how = losses.length > 0 ? "Restored all remaining data" : "Restored";
       if (plan.inBucket?.size) {
         output.out(
           `${
             bytesText(whole.bytes - plan.bytes)
-          } of older messages stay in the bucket, and the nodes read them ` +
-            `there: each needs this --bucket. Keep all in it until walrus cli check says otherwise.\n`,
+          } of older messages remain in the bucket. Nodes read them ` +
+            `from there, so each node needs this --bucket. Don't delete its objects while walrus cli check reports them as in use.\n`,
         );
       }
       output.out(
         `${losses.join("")}${how} in ${durationText(performance.now() - startMs)}. ` +
-          `Start this node, and let the others join it with empty disks:\n` +
+          `Start this node, then join the other nodes to it with empty disks:\n` +
           `  walrus serve --node-id ${nodeId} --data-dir ${dataDir} --bucket ${from}\n`,
       );
       const offer = losses.length > 0 ? await offerOf(plan, flags.topic) : "";
@@ -87,20 +87,20 @@ export async function restoreIntoDirectory(
   });
 }
 
-/** What an interrupted restore has written counts, too. */
+/** Returns the space available for the restore, including the files of an interrupted restore. */
 async function freeSpaceOf(dataDir: string, disk: RealDisk): Promise<number> {
   const { freeBytes = Infinity } = await volumeOf(dataDir) ?? {};
   return (await disk.list()).reduce((sum, { sizeBytes }) => sum + sizeBytes, freeBytes);
 }
 
-/** It would take hours to find that out by trying. */
+/** Fails early if the backup doesn't fit. Otherwise the restore could run for hours before it fails. */
 function mustHaveCapacity(
   { bytes }: RestorePlan,
   { dataDir, room }: { dataDir: string; room: number },
 ): void {
   if (bytes <= room) return;
   throw new FailureError(
-    `The restore needs ${bytesText(bytes)}, and the disk of ${dataDir} has ${bytesText(room)}. ` +
-      "Choose a larger one, or one topic with --topic <name>.",
+    `The restore needs ${bytesText(bytes)}, but only ${bytesText(room)} is available in ${dataDir}. ` +
+      "Use a larger disk, or restore a single topic with --topic <name>.",
   );
 }

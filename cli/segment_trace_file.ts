@@ -1,7 +1,7 @@
 /**
- * `WALRUS_TRACE=FOLDER` writes what a node does as JSON lines to `FOLDER/node-N.jsonl`.
- * `tests/conformance/replication/merge.ts` checks them against the specification. It is for tests: the node writes each
- * event before it goes on, so that `kill -9` loses none.
+ * With `WALRUS_TRACE=DIR`, a node writes its replication events as JSON lines to `DIR/node-N.jsonl`.
+ * `tests/conformance/replication/merge.ts` checks them against the specification. This is a test feature: each event
+ * is written synchronously, so that `kill -9` loses none.
  *
  * @module
  */
@@ -9,7 +9,7 @@
 import { type SegmentEvents, SegmentTrace } from "../server/replication/mod.ts";
 import { FailureError, systemReason } from "./common/mod.ts";
 
-/** Appends to the node's trace, which earlier processes may have begun. @throws {FailureError} if it can't write. */
+/** Opens the node's trace file for appending. @throws {FailureError} if the file can't be opened. */
 export function traceInto(folder: string, nodeId: number): SegmentEvents {
   const file = openFile(folder, nodeId);
   const encoder = new TextEncoder();

@@ -57,25 +57,25 @@ import { processMetrics } from "./process_metrics.ts";
 
 const DEV_DATA_PREFIX = "walrus-dev-";
 
-/** What the executable has in another form than the source. */
+/** Resources that are bundled in the executable, but loaded from files when running from source. */
 export interface BundledParts {
-  /** Returns the files of the web console, for the first browser. */
+  /** Returns the files of the web console. Called on the first browser request. */
   loadConsole: () => Promise<ConsoleFiles>;
   worker: WorkerSource;
 }
 
 /**
- * Runs a node until a signal or a failure ends it, and returns the exit code.
+ * Runs a node until a signal or a failure stops it, and returns the exit code.
  *
- * @param options `program`: how the user calls this program, for the commands that the log suggests.
- * @throws the error that kept the node from starting, or that stopped it.
+ * @param options `program` is the command that invokes this program, for the hints in the log.
+ * @throws the error that prevented the node from starting, or that stopped it.
  */
 export async function serve(
   plan: ServePlan,
   signals: ProcessSignals,
   { program, ...bundled }: BundledParts & { program: string },
 ): Promise<number> {
-  // Before the log files are opened: they may be in this directory.
+  // Prepare the directory first, because it may contain the log files.
   if (plan.dataDir !== null) {
     await prepareDataDirectory(plan.dataDir, [plan.logFile, plan.auditLog]);
   }
@@ -84,25 +84,25 @@ export async function serve(
   logCrashes(logger);
   signals.stop.addEventListener("abort", () => {
     const signal = signals.stop.reason.message;
-    logger.log("info", `Stopping (${signal}). A second signal stops the node at once`);
+    logger.log("info", `Stopping (${signal}). Send a second signal to exit immediately`);
   });
   signals.onKill((reason) => {
-    logger.log("warn", "Ended at once: the next start recovers as after a crash", { reason });
+    logger.log("warn", "Forced exit; the next startup will run crash recovery", { reason });
   });
   const parts = { ...log, ...bundled, signals };
   if (plan.dataDir !== null) {
     return await serveFrom({ ...plan, dataDir: plan.dataDir, suggested: null }, parts)
       .catch((error) => {
-        // The caller writes it to stderr, which nobody may look at if there is a log file.
+        // The caller writes the error to stderr, which may be unmonitored if there is a log file.
         const reason = describeError(error, { withStack: true });
-        if (log.logFile !== null) logger.log("error", "this node can't run", { reason });
+        if (log.logFile !== null) logger.log("error", "fatal error; the node is exiting", { reason });
         throw error;
       });
   }
   const dataDir = await Deno.makeTempDir({ prefix: DEV_DATA_PREFIX });
-  // A second Ctrl-C ends the process at once, but this still runs.
+  // This listener also runs when a second Ctrl-C forces an exit.
   globalThis.addEventListener("unload", () => removeDevData(dataDir));
-  logger.log("info", "--dev: the data is temporary, and is deleted when this node stops");
+  logger.log("info", "--dev: the data directory is temporary, and is deleted at shutdown");
   return await serveFrom({ ...plan, dataDir, suggested: program }, parts);
 }
 
@@ -110,13 +110,13 @@ function removeDevData(directory: string): void {
   try {
     Deno.removeSync(directory, { recursive: true });
   } catch {
-    // It is in the system's temporary folder, which the system cleans.
+    // The operating system eventually cleans up its temporary directory.
   }
 }
 
 interface SuggestingPlan extends ServePlan {
   dataDir: string;
-  /** The program of the commands to suggest; `null`: suggest none. */
+  /** The program name for the getting-started hints, or `null` to log no hints. */
   suggested: string | null;
 }
 
@@ -131,7 +131,7 @@ async function serveFrom(
   const passwords = new Passwords(passwordFile === null ? [] : readPasswords(passwordFile));
   const { disableUring } = plan;
   const { reactor, clock, tcp, shimPath, reason } = await openSockets({ isDisabled: disableUring });
-  if (reactor === null) logger.log("debug", "The runtime handles the sockets", { reason });
+  if (reactor === null) logger.log("debug", "Using the runtime's sockets", { reason });
   const network = new RealNetwork(tls?.settings, tcp, { proxies: plan.proxies });
   const disk = await openDisk({
     directory: dataDir,
@@ -201,12 +201,12 @@ async function serveFrom(
     reloadJob = node.jobs.register(RELOAD_JOB);
     const { listen, advertised = listen } = plan.config.clients[0]!;
     if (!isLoopback(listen.host) && isLoopback(advertised.host)) {
-      logger.log("info", "Kafka clients on other machines need --client-advertise-host <host>", {
-        told: formatAddress(node.clientAddress),
+      logger.log("info", "Kafka clients on other hosts need --client-advertise-host <host>", {
+        advertised: formatAddress(node.clientAddress),
       });
     }
     signals.stop.addEventListener("abort", () => node.stop());
-    // The signal may have come between the end of the start and the line above.
+    // The signal may have arrived after startup finished but before the listener was added.
     if (signals.stop.aborted) node.stop();
     return await runNode(node, logger, plan);
   } catch (error) {
@@ -215,35 +215,35 @@ async function serveFrom(
   } finally {
     certificateWatch.cancel();
     objectStore?.close();
-    // ⛔ While the directory is locked: afterwards the socket may be that of the next process.
+    // ⛔ Remove the socket while the directory is locked. Afterwards it may belong to the next process.
     await ownerListener?.[Symbol.asyncDispose]();
     await disk.close();
     reactor?.close();
   }
 }
 
-/** A node starts without its socket if the disk is full or read-only, or the file system has no sockets. */
+/** Creates the owner socket. The node runs without it if the disk is full, read-only or doesn't support sockets. */
 function ownerSocket(dataDir: string, logger: Logger): Promise<UnixListener | null> {
   return listenOnOwnerSocket(dataDir).catch((error) => {
-    logger.log("warn", "can't create the socket for walrus cli --data-dir", {
+    logger.log("warn", "failed to create the owner socket; walrus cli --data-dir will not work", {
       reason: error.message,
     });
     return null;
   });
 }
 
-/** A node whose disk is full or read-only starts without a token. */
+/** Writes the owner token. The node runs without it if the disk is full or read-only. */
 function ownerToken(dataDir: string, logger: Logger): { localToken?: string } {
   try {
     return { localToken: writeOwnerToken(dataDir) };
   } catch (error) {
     const reason = (error as Error).message;
-    logger.log("warn", "can't write the token that gives full access to this node", { reason });
+    logger.log("warn", "failed to write the owner token; walrus cli --data-dir will not work", { reason });
     return {};
   }
 }
 
-/** Reads the TLS files, and warns if the certificate expires soon: nobody can connect after that. @throws {FailureError} */
+/** Reads the TLS files, and warns if the certificate expires soon. @throws {FailureError} */
 function readTls(
   files: TlsFiles,
   logger: Logger,
@@ -263,7 +263,7 @@ async function runNode(
   { suggested: program, ...plan }: SuggestingPlan,
 ): Promise<number> {
   const address = formatAddress(node.clientAddress);
-  // Counted from the start of the process.
+  // `performance.now()` counts from process start.
   logger.log("info", `Ready in ${Math.round(performance.now())} ms`, {
     clients: address,
     raft: formatAddress(node.raftAddress),
@@ -278,7 +278,7 @@ async function runNode(
 
 interface Log {
   logger: Logger;
-  /** `null`: the log goes to stderr. */
+  /** `null` if the log goes to stderr. */
   logFile: LogFile | null;
   auditLog: LogFile | null;
 }
@@ -301,7 +301,7 @@ function openLogFile(path: string | null): LogFile | null {
   }
 }
 
-/** Programs read this log, so it has JSON whatever the other one has, and `WALRUS_LOG` doesn't shorten it. */
+/** Creates the audit logger. Programs parse its output, so it is always JSON and ignores `WALRUS_LOG`. */
 function auditLoggerTo({ sink }: LogFile): Logger {
   return new JsonLogger({ threshold: "info", sink, clock: new RealClock() });
 }

@@ -1,5 +1,5 @@
 /**
- * The flags and environment variables of `walrus serve`, and the node configuration that results from them.
+ * The flags and environment variables of `walrus serve`, and their translation into a node configuration.
  *
  * @module
  */
@@ -46,14 +46,14 @@ import { VERSION } from "./version.ts";
 const DATA_DIR_DEFAULT = "./data";
 const DEV_NODE_ID = 1;
 const LOOPBACK = "127.0.0.1";
-/** Addresses to listen on, meaning all of the machine's. A node that connects to one of them reaches itself. */
+/** Wildcard listen addresses. They can't be advertised, because a peer would connect to its own host. */
 const EVERYWHERE: readonly string[] = ["0.0.0.0", "::"];
 const RAFT_PORT_DEFAULT = 6000;
 const CLIENT_PORT_DEFAULT = 8080;
-/** Unless `max.segment.entries` is set, only `PUT` seals at this count, as in the original Walrus. */
+/** Default entry limit per segment. It applies only to `PUT`, as in the original Walrus, unless set explicitly. */
 const TEXT_SEGMENT_ENTRIES_DEFAULT = 1_000_000;
 
-/** The flags as the parser returns them. */
+/** The parsed flags. */
 export interface ServeFlags {
   dev?: boolean;
   nodeId?: number;
@@ -82,39 +82,39 @@ export interface ServeFlags {
   auditLog?: string;
   memory?: number;
   config?: Record<string, string>;
-  /** The flags of node settings. */
+  /** Flags that are generated from node settings. */
   [setting: string]: unknown;
 }
 
-/** Text for people, or one JSON object per line. */
+/** Human-readable text, or one JSON object per line. */
 export type LogFormat = "text" | "json";
 const LOG_FORMATS: readonly LogFormat[] = ["text", "json"];
 
 /** Returns the value of an environment variable, or `undefined` if it isn't set. */
 export type Environment = (name: string) => string | undefined;
 
-/** All settings of a `walrus serve` process: the node's configuration, and those of the process around it. */
+/** The complete configuration of a `walrus serve` process: the node configuration and process-level settings. */
 export interface ServePlan {
   config: NodeConfig;
-  /** `null`: a temporary directory, which is removed when the node stops. */
+  /** `null` selects a temporary directory, which is removed when the node stops. */
   dataDir: string | null;
-  /** `null`: there is no backup. `bytesPerSecond` limits uploads; 0: nothing does. */
+  /** `null` disables backups. `bytesPerSecond` is the upload rate limit, or 0 for no limit. */
   bucket: { url: string; bytesPerSecond: number } | null;
-  /** Proxies that may name their clients; `null`: there are none. */
+  /** Proxies that are trusted to report client addresses, or `null` if there are none. */
   proxies: TrustedProxies | null;
-  /** `null`: all connections are plain TCP. */
+  /** `null` disables TLS. */
   tls: TlsFiles | null;
-  /** File with one password per line; `null`: anyone who reaches a port has full access. */
+  /** File with one cluster password per line, or `null` if the cluster has no password. */
   passwordFile: string | null;
-  /** Value of `--memory`, in bytes; `null`: derive the budget from the cgroup or the machine. */
+  /** Value of `--memory` in bytes, or `null` to derive the budget from the cgroup limit or host memory. */
   memoryBytes: number | null;
   disableUring: boolean;
   logThreshold: LogThreshold;
   logFile: string | null;
   logFormat: LogFormat;
-  /** File for changes of users, rights, topics and nodes; `null`: they are not recorded. */
+  /** Audit log file for changes to users, ACLs, topics and nodes, or `null` to disable auditing. */
   auditLog: string | null;
-  /** Folder for a trace that is checked against the specification (spec/DESIGN.md); `null`: no trace. */
+  /** Directory for a trace that tests check against the specification, or `null` to disable tracing. */
   traceFolder: string | null;
 }
 
@@ -122,46 +122,46 @@ export interface ServePlan {
 export interface TlsFiles {
   certificate: string;
   key: string;
-  /** Certificate of the CA that signed the other nodes' certificates; `null`: a public CA did. */
+  /** CA certificate that signed the other nodes' certificates, or `null` for a public CA. */
   authority: string | null;
 }
 
-/** Makes the command with its flags. The caller adds the action. */
+/** Creates the `serve` command and its flags. The caller adds the action. */
 export function makeServeCommand(): Command {
   const command = new Command("serve");
   command.createOption = makeOption;
   command
-    .option("--dev", "run a node with temporary data, to try Walrus")
+    .option("--dev", "run a single node with temporary data")
     .option(
       "--node-id <n>",
-      "unique number of this node; --dev needs none",
+      "unique node id; required without --dev",
       integerBetween(1, NODE_ID_MAX),
     )
-    .option("--data-dir <path>", `directory for its data (default: ${DATA_DIR_DEFAULT})`)
-    .option("--join <host:port>", "raft addresses of nodes of its cluster", raftAddresses)
-    .option("--join-token <token>", "lets a new node join a cluster with users", joinToken)
-    .option("--zone <name>", "rack or data centre, to spread replicas over", domainName)
-    .option("--machine <name>", "machine, for the same (default: the host name)", domainName)
-    .option("--bucket <url>", "back up to s3://name/folder or file:///path", bucketUrl)
-    .option("--memory <size>", "such as 2GiB (default: the cgroup's limit)", memorySize)
+    .option("--data-dir <path>", `data directory (default: ${DATA_DIR_DEFAULT})`)
+    .option("--join <host:port>", "Raft addresses of the cluster to join", raftAddresses)
+    .option("--join-token <token>", "token for joining a cluster with users", joinToken)
+    .option("--zone <name>", "rack or zone, for replica placement", domainName)
+    .option("--machine <name>", "host, for placement (default: the host name)", domainName)
+    .option("--bucket <url>", "back up to s3://bucket/prefix or file:///path", bucketUrl)
+    .option("--memory <size>", "budget, e.g. 2GiB (default: cgroup limit)", memorySize)
     .option("--client-port <port>", "port for clients", port, CLIENT_PORT_DEFAULT)
     .option("--client-host <host>", "listen address", host, LOOPBACK)
-    .option("--client-advertise-host <host>", "host that clients are told to use", host)
-    .option("--client-advertise-port <port>", "port that clients are told to use", port)
-    .option("--client-listener <host:port>", "another address, for another network", otherListeners)
+    .option("--client-advertise-host <host>", "host advertised to clients", host)
+    .option("--client-advertise-port <port>", "port advertised to clients", port)
+    .option("--client-listener <host:port>", "additional advertised listener", otherListeners)
     .option("--raft-port <port>", "port for other nodes", port, RAFT_PORT_DEFAULT)
     .option("--raft-host <host>", "listen address for nodes", host, LOOPBACK)
-    .option("--raft-advertise-host <host>", "host that nodes are told to use", host)
-    .option("--public-metrics", "serve /metrics without a login")
-    .option("--trusted-proxy <addresses>", "proxies that name their clients", trustedProxies)
-    .option("--tls-cert <path>", "use TLS, with this certificate")
+    .option("--raft-advertise-host <host>", "host advertised to other nodes", host)
+    .option("--public-metrics", "serve /metrics without authentication")
+    .option("--trusted-proxy <addresses>", "proxies trusted to forward client addresses", trustedProxies)
+    .option("--tls-cert <path>", "enable TLS with this certificate")
     .option("--tls-key <path>", "private key of the certificate")
     .addOption(tlsCaOption("CA that signed the other nodes' certificates"))
-    .addOption(passwordFileOption("passwords of clients and nodes, one per line"))
-    .option("--log-file <path>", "write the log to this file, not to stderr")
-    .addOption(makeOption("--log-format <format>", "log as").choices(LOG_FORMATS).default("text"))
-    .option("--audit-log <path>", "record who changes users, topics and nodes")
-    .addOption(configOption("any node setting: man walrus lists them"));
+    .addOption(passwordFileOption("cluster passwords, one per line"))
+    .option("--log-file <path>", "log to this file instead of stderr")
+    .addOption(makeOption("--log-format <format>", "format").choices(LOG_FORMATS).default("text"))
+    .option("--audit-log <path>", "log changes to users, topics and nodes")
+    .addOption(configOption("set a node setting (see man walrus)"));
   for (const setting of Object.values<Setting>(NODE_SETTINGS)) {
     if (setting.hasFlag) command.addOption(optionOf(setting));
   }
@@ -169,23 +169,23 @@ export function makeServeCommand(): Command {
     .addHelpText(
       "after",
       `
-Each flag and setting can be an environment variable, like WALRUS_NODE_ID.
+Flags and settings can also be environment variables, such as WALRUS_NODE_ID.
 
 Examples:
-  walrus serve --dev                  # a node to try; the next two use it
+  walrus serve --dev                  # a temporary node for the next two lines
   walrus cli put logs hello
   kcat -C -b 127.0.0.1:8080 -t logs   # any Kafka client works
-  walrus serve --node-id 1            # a node that keeps its data`,
+  walrus serve --node-id 1            # a node with persistent data`,
     );
 }
 
 /**
- * Makes a flag that the environment can set, too: `WALRUS_NODE_ID` for `--node-id`. An empty variable counts as unset:
- * templates for containers leave it so.
+ * Creates a flag that can also be set in the environment, such as `WALRUS_NODE_ID` for `--node-id`. An empty variable
+ * counts as unset, because container templates often produce empty values.
  */
 function makeOption(flags: string, description?: string): Option {
   const option = new Option(flags, description);
-  // A switch has no value, so `WALRUS_DEV=0` would turn it on.
+  // Boolean flags have no variable, because `WALRUS_DEV=0` would enable the flag.
   if (!option.required) return option;
   const variable = `WALRUS_${option.long!.slice(2).replaceAll("-", "_").toUpperCase()}`;
   return Deno.env.get(variable) ? option.env(variable) : option;
@@ -195,17 +195,17 @@ function optionOf(setting: Setting): Option {
   return new Option(`${flagOf(setting)} <value>`, setting.description);
 }
 
-/** A listener for clients in another network than those of `--client-port`. */
+/** An additional client listener, for clients on a different network than those of `--client-port`. */
 export interface OtherListener {
   port: number;
-  /** Where clients reach it. */
+  /** Address advertised to this listener's clients. */
   advertised: Address;
 }
 
 /**
- * Parses `HOST:PORT`, the address where clients reach the node; it listens on the same port. If something between them
- * translates ports, `PORT=HOST:PORT` also says on which one it listens. The flag may be repeated; an environment variable
- * separates several with commas.
+ * Parses `HOST:PORT`, an advertised address whose port is also the listen port. With port translation,
+ * `PORT=HOST:PORT` specifies a different listen port. The flag can be repeated, and the environment variable accepts a
+ * comma-separated list.
  */
 function otherListeners(text: string, before: OtherListener[] = []): OtherListener[] {
   return text.split(",").reduce((listeners, one) => {
@@ -216,18 +216,18 @@ function otherListeners(text: string, before: OtherListener[] = []): OtherListen
   }, before);
 }
 
-/** Parses addresses where nodes listen for other nodes, separated by commas. */
+/** Parses a comma-separated list of Raft addresses. */
 function raftAddresses(text: string): Address[] {
   return text.split(",").map((one) => address(one.trim(), `db1:${RAFT_PORT_DEFAULT}`));
 }
 
-/** Checks a token of `walrus join-token`. */
+/** Validates the format of a join token. */
 function joinToken(text: string): string {
   if (readJoinToken(text) !== null) return text;
-  throw new InvalidArgumentError("It is not what walrus join-token prints.");
+  throw new InvalidArgumentError("Expected a token printed by walrus join-token.");
 }
 
-/** Parses addresses and networks, separated by commas. */
+/** Parses a comma-separated list of IP addresses and networks. */
 function trustedProxies(text: string): TrustedProxies {
   try {
     return new TrustedProxies(text.split(",").map((one) => one.trim()));
@@ -246,20 +246,20 @@ function memorySize(text: string): number {
   );
   if (Number.isSafeInteger(bytes) && bytes >= MEMORY_BYTES_MIN) return bytes;
   throw new InvalidArgumentError(
-    `It must be a size of at least ${MEMORY_BYTES_MIN / 1024 ** 2}MiB, such as 512MiB or 4GiB.`,
+    `Expected a size of at least ${MEMORY_BYTES_MIN / 1024 ** 2}MiB, such as 512MiB or 4GiB.`,
   );
 }
 
-/** Parses the name of a zone or a machine. */
+/** Parses the name of a failure domain (zone or machine). */
 function domainName(text: string): string {
   if (/^[A-Za-z0-9._-]{1,255}$/.test(text)) return text;
-  throw new InvalidArgumentError("It must have 1 to 255 letters, digits, dots, dashes or _.");
+  throw new InvalidArgumentError("Expected 1 to 255 letters, digits, dots, hyphens or underscores.");
 }
 
 /**
- * Turns flags and environment variables into settings.
+ * Builds the configuration from flags and environment variables.
  *
- * @throws {UsageError} for flags that contradict each other, and for bad environment variables.
+ * @throws {UsageError} for conflicting flags or invalid environment variables.
  */
 export function planServe(flags: ServeFlags, environment: Environment): ServePlan {
   checkPorts(flags);
@@ -267,7 +267,7 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
   const raftAdvertiseHost = flags.raftAdvertiseHost ?? flags.raftHost;
   if (isEverywhere(raftAdvertiseHost)) {
     throw new UsageError(
-      `Other nodes can't reach this one at ${raftAdvertiseHost}: give the address that they can use ` +
+      `Other nodes can't reach this node at ${raftAdvertiseHost}: specify a routable address ` +
         `with --raft-advertise-host <host>.`,
     );
   }
@@ -318,8 +318,8 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
 }
 
 /**
- * Where to listen for clients, and what to tell them. If the node listens on all addresses of its machine, the host where
- * other nodes reach it is the best guess.
+ * Returns the client listeners and their advertised addresses. If the node listens on a wildcard address, it
+ * advertises its Raft host by default.
  *
  * @throws {UsageError}
  */
@@ -330,7 +330,7 @@ function clientListeners(flags: ServeFlags, raftAdvertiseHost: string): ClientLi
   const others = flags.clientListener ?? [];
   if ([host, ...others.map(({ advertised }) => advertised.host)].some(isEverywhere)) {
     throw new UsageError(
-      "Clients can't connect to 0.0.0.0 or ::, so don't advertise it: give a host that they can use.",
+      "Can't advertise 0.0.0.0 or :: to clients: specify a routable host.",
     );
   }
   return [
@@ -347,8 +347,8 @@ function isEverywhere(host: string): boolean {
 }
 
 /**
- * The nodes to join. Nodes that are made from one template all get the same `--join`, and ignore their own addresses. The
- * one that comes first there creates the cluster, if none of the others belongs to one.
+ * Returns the nodes to join. Nodes deployed from one template share the same `--join` list, and each ignores its own
+ * address. The first node in the list bootstraps the cluster, unless another listed node is already a member.
  */
 function otherNodes(
   { join = [], raftHost, raftPort }: ServeFlags,
@@ -362,7 +362,7 @@ function otherNodes(
   return { join: first, ...(others.length > 0 && { otherMembers: others }) };
 }
 
-/** With `--dev` there is no other node. */
+/** Returns how long to wait before bootstrapping. With `--dev` there are no other nodes to wait for. */
 function bootstrapWaitMs({ dev }: ServeFlags, raftAdvertiseHost: string): number {
   if (dev === true) return 0;
   return isLoopback(raftAdvertiseHost) ? BOOTSTRAP_WAIT_LOOPBACK_MS : BOOTSTRAP_WAIT_MS;
@@ -373,11 +373,11 @@ function tlsFiles({ tlsCert, tlsKey, tlsCa }: ServeFlags): TlsFiles | null {
   if (!tlsCert && !tlsKey) {
     if (!tlsCa) return null;
     throw new UsageError(
-      "--tls-ca (or WALRUS_TLS_CA) needs --tls-cert and --tls-key: a node is server and client in TLS.",
+      "--tls-ca (or WALRUS_TLS_CA) requires --tls-cert and --tls-key: a node is both a TLS server and a TLS client.",
     );
   }
   if (!tlsCert || !tlsKey) {
-    throw new UsageError("--tls-cert and --tls-key belong together: give both.");
+    throw new UsageError("--tls-cert and --tls-key must be specified together.");
   }
   return { certificate: tlsCert, key: tlsKey, authority: tlsCa || null };
 }
@@ -386,19 +386,19 @@ function checkDev(flags: ServeFlags): void {
   if (flags.dev !== true) {
     if (flags.nodeId !== undefined) return;
     throw new UsageError(
-      "walrus serve needs --node-id <n>, a number that no other node of the cluster has. " +
-        "To just try it, use --dev.",
+      "walrus serve requires --node-id <n>, a number that is unique in the cluster. " +
+        "To try Walrus with temporary data, use --dev.",
     );
   }
-  // A cluster must not rely on a node whose data is temporary.
+  // A cluster must not depend on a node whose data is temporary.
   const clash = flags.dataDir !== undefined ? "--data-dir" : flags.join && "--join";
   if (clash === undefined) return;
   throw new UsageError(
-    `--dev runs a single node with temporary data: leave ${clash} out, or use --node-id <n> instead of --dev.`,
+    `--dev runs a single node with temporary data: omit ${clash}, or use --node-id <n> instead of --dev.`,
   );
 }
 
-/** @throws {UsageError} if two flags have the same port. */
+/** @throws {UsageError} if two flags specify the same port. */
 function checkPorts(flags: ServeFlags): void {
   const { clientHost, clientListener = [], clientPort, raftHost, raftPort } = flags;
   const ports: [flag: string, port: number | undefined][] = [
@@ -409,13 +409,13 @@ function checkPorts(flags: ServeFlags): void {
   for (const [index, [flag, port]] of ports.entries()) {
     const other = ports.slice(index + 1).find(([, other]) => other === port);
     if (port === undefined || port === 0 || other === undefined) continue;
-    throw new UsageError(`${flag} and ${other[0]} are both ${port}: they must differ.`);
+    throw new UsageError(`${flag} and ${other[0]} are both ${port}: use different ports.`);
   }
 }
 
 /**
- * Returns the values that are set for a table. A setting's own flag comes first, then `--config`, then its environment
- * variable. An empty variable counts as unset.
+ * Returns the explicitly configured values of a settings table. The precedence is: the setting's own flag, `--config`,
+ * then its environment variable. An empty variable counts as unset.
  *
  * @throws {UsageError}
  */
@@ -440,7 +440,7 @@ function givenValues(
   }
 }
 
-/** Decodes the values of a table, or takes their defaults. */
+/** Decodes the values of a settings table, and fills in the defaults. */
 function valuesOf<Table extends SettingTable>(table: Table, given: SettingValues): ValuesOf<Table> {
   const entries = Object.entries(table)
     .map(([key, setting]) => [key, explicitValueOf(setting, given) ?? setting.default]);

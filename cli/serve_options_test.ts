@@ -221,7 +221,7 @@ Deno.test("planServe() refuses settings that can't work, and names them", () => 
     ["--node-id 1", /WALRUS_MAX_SEGMENT_ENTRIES=0/, { WALRUS_MAX_SEGMENT_ENTRIES: "0" }],
     ["--node-id 1", /WALRUS_MONITOR_CHECK_MS=soon/, { WALRUS_MONITOR_CHECK_MS: "soon" }],
     ["--node-id 1", /WALRUS_REPAIR_AFTER_MS=5 /, { WALRUS_REPAIR_AFTER_MS: "5" }],
-    ["--node-id 1 --config num.io.threads=9", /num\.io\.threads=9 is not supported/],
+    ["--node-id 1 --config num.io.threads=9", /unsupported setting num\.io\.threads=9/],
     ["--node-id 1", /WALRUS_LOG=loud/, { WALRUS_LOG: "loud" }],
   ];
   for (const [args, message, environment] of refused) {

@@ -1,5 +1,5 @@
 /**
- * Chooses how a node handles its sockets: by the shim's reactor if there is one, else by the runtime.
+ * Selects a node's socket implementation: the native shim's reactor if it is available, otherwise the runtime.
  *
  * @module
  */
@@ -14,19 +14,19 @@ import {
   TcpNetwork,
 } from "../world/real/mod.ts";
 
-/** A node's clock and plain TCP. */
+/** A node's clock and plaintext TCP network. */
 export interface Sockets {
-  /** `null`: the runtime handles the sockets. */
+  /** `null` if the runtime handles the sockets. */
   reactor: Reactor | null;
-  /** The shim that was loaded. */
+  /** Path of the loaded native shim. */
   shimPath?: string;
   clock: Clock;
   tcp: Network;
-  /** Why there is no reactor. */
+  /** The reason why the reactor is unavailable. */
   reason: string;
 }
 
-/** Its `soon` runs a task after the I/O that the reactor finds, however busy the process is. */
+/** A clock whose `soon` runs a task after the reactor's pending I/O, even if the process is busy. */
 class ReactorClock extends RealClock {
   override readonly turns: Scheduler;
   readonly #reactor: Reactor;
@@ -47,11 +47,11 @@ class ReactorClock extends RealClock {
   }
 }
 
-/** @param options `isDisabled`: use the runtime's sockets in any case. */
+/** Opens the reactor, or falls back to the runtime's sockets. @param options `isDisabled` forces the fallback. */
 export async function openSockets({ isDisabled }: { isDisabled: boolean }): Promise<Sockets> {
   const tcp = new TcpNetwork();
   const without = (reason: string) => ({ reactor: null, clock: new ServerClock(), tcp, reason });
-  if (isDisabled) return without("it is switched off");
+  if (isDisabled) return without("disabled by configuration");
   const opened = await openShim();
   if (!opened.ok) return without(opened.reason);
   const { path } = opened.shim;

@@ -1,6 +1,6 @@
 /**
- * Starts the program. `walrus --version` is answered here, since the parser and the flags of all commands take longer to load
- * than the runtime takes to start.
+ * The program's entry function. It handles `walrus --version` directly, because loading the parser and all commands
+ * takes longer than starting the runtime.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Which version of Walrus this is, and how it was built.
+ * The Walrus version and build information.
  *
  * @module
  */
@@ -9,22 +9,22 @@ import config from "../deno.json" with { type: "json" };
 /** The version of the package. */
 export const VERSION: string = config.version;
 
-/** How the running program was built. The entry of an executable passes it in; a source tree has none. */
+/** Build information. An executable's entry point provides it; there is none when running from source. */
 export interface BuildInfo {
   form: "source" | "deno compile" | "launcher";
-  /** Shortened hash of the source's commit, with `+changes` if files differed from it. */
+  /** Abbreviated commit hash, with `+changes` if the working tree was modified. */
   commit: string;
 }
 
 const FORMS: Readonly<Record<BuildInfo["form"], string>> = {
   source: "run from source",
-  "deno compile": "one file, by deno compile",
-  launcher: "one file, by a launcher that unpacks itself once",
+  "deno compile": "single executable, built with deno compile",
+  launcher: "single executable, with a self-extracting launcher",
 };
-/** A small ring is enough to see whether the kernel allows io_uring. */
+/** A small ring is enough to test whether the kernel allows io_uring. */
 const PROBE_RING_ENTRIES = 4;
 
-/** Returns what `walrus version` prints. */
+/** Returns the output of `walrus version`. */
 export async function describeVersion(build: BuildInfo | null): Promise<string> {
   const { form, commit } = build ?? { form: "source", commit: await commitOfSource() };
   return [
@@ -36,9 +36,9 @@ export async function describeVersion(build: BuildInfo | null): Promise<string> 
   ].map((line) => `${line}\n`).join("");
 }
 
-/** The backend that `serve` would write with. The disk chooses by the same rules. */
+/** Returns the disk backend that `serve` would use. `openDisk` applies the same rules. */
 async function describeBackend(): Promise<string> {
-  if (Deno.build.os !== "linux") return "file (io_uring is Linux's)";
+  if (Deno.build.os !== "linux") return "file (io_uring requires Linux)";
   const { openShim } = await import("../ffi/mod.ts");
   const opened = await openShim();
   if (!opened.ok) return `file (${opened.reason})`;
@@ -48,7 +48,7 @@ async function describeBackend(): Promise<string> {
   return ring.ok ? "io_uring" : `file (${ring.reason})`;
 }
 
-/** The commit of the source tree that contains this file. */
+/** Returns the commit of the source tree that contains this file. */
 export async function commitOfSource(): Promise<string> {
   const root = `${import.meta.dirname}/..`;
   const commit = await git(root, "rev-parse", "--short=12", "HEAD");
@@ -66,6 +66,6 @@ async function git(root: string, ...args: string[]): Promise<string | null> {
     }).output();
     return success ? new TextDecoder().decode(stdout).trim() : null;
   } catch {
-    return null; // no git here
+    return null; // git is not installed
   }
 }

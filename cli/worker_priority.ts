@@ -1,19 +1,19 @@
 /**
- * Lets the thread that serves clients go before a worker.
+ * Gives worker threads a lower CPU priority than the thread that serves clients.
  *
  * @module
  */
 
 import { setPriority } from "node:os";
 
-/** As for `nice`. On Linux it belongs to the thread. */
+/** The nice value of workers. On Linux it applies per thread. */
 const NICENESS = 10;
 
-/** Lowers the priority of the calling thread, and of those that it starts. */
+/** Lowers the priority of the calling thread, and of any threads that it starts. */
 export function lowerPriority(): void {
   try {
     if (Deno.build.os === "linux") setPriority(NICENESS);
   } catch {
-    // The process is nicer already.
+    // The process already has a higher nice value.
   }
 }

@@ -1,21 +1,21 @@
 /**
- * The threads beside the one that serves clients.
+ * The worker threads of a node.
  *
  * @module
  */
 
-/** The program of each. The executable has them as texts. */
+/** Entry module of each worker. The executable embeds them as strings. */
 export const WORKERS = {
   cleaner: new URL("./cleaner_worker.ts", import.meta.url),
   bucket: new URL("./bucket_worker.ts", import.meta.url),
 } as const;
-/** One of {@link WORKERS}. */
+/** A key of {@link WORKERS}. */
 export type WorkerName = keyof typeof WORKERS;
 
-/** Returns the address of a worker's program. */
+/** Returns the URL of a worker's code. */
 export type WorkerSource = (name: WorkerName) => Promise<string>;
 
-/** Where the program runs from its source. */
+/** The {@link WorkerSource} for running from source. */
 export function workerInSource(name: WorkerName): Promise<string> {
   return Promise.resolve(WORKERS[name].href);
 }

@@ -34,7 +34,7 @@ Deno.test("WalrusClient.connect() fails with the reason if nobody there speaks i
   const reasons = [
     ["tls", /a:9091: The node uses TLS: connect with/],
     ["garbage", /a:9091: It answers in another protocol: is this a Walrus client port\?/],
-    ["hung", /a:9091: no answer within 2000 ms/],
+    ["hung", /a:9091: timed out after 2000 ms/],
   ] as const;
   for (const [behaviour, reason] of reasons) {
     for (const options of [{}, { password: "x" }]) {
@@ -90,6 +90,6 @@ Deno.test("WalrusClient skips a node that accepts connections but doesn't answer
   bench.b.behaviour = "hung";
   await rejects(
     bench.connect(),
-    /a:9091: no answer within 2000 ms.*b:9091: no answer within 2000 ms/,
+    /a:9091: timed out after 2000 ms.*b:9091: timed out after 2000 ms/,
   );
 });

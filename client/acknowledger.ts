@@ -1,6 +1,6 @@
 /**
- * Sends the results of jobs in batches, and retries them until a node confirms them. ⛔ Every result ends in the report,
- * and one that doesn't count is an error for the program.
+ * Sends job results in batches, and retries them until a node confirms them. ⛔ Every result is counted in the worker's
+ * report, and any result that is lost or unconfirmed is reported to the application as an error.
  *
  * Results that arrive while a request is in flight share the next one, as in a group commit.
  *
@@ -15,22 +15,22 @@ import { describeJobs, type JobResult, type TakenJob } from "./job.ts";
 import type { WorkerReport } from "./queue_options.ts";
 import { type QueueRequests, REQUEST_JOBS_MAX, RETRY_MS } from "./queue_requests.ts";
 
-/** Maximum time that a result waits for the requests before it, milliseconds. */
+/** Maximum time that a result waits for earlier requests to complete. */
 const LINGER_MS = 50;
 const REQUESTS_IN_FLIGHT_MAX = 16;
-/** A result is retried for at least this many of the client's time limits, so that it outlasts a frozen node. */
+/** Minimum retry period for a result, as a multiple of the request timeout. It must outlast an unresponsive node. */
 const RETRY_TIMEOUTS = 3;
 
-/** What an {@link Acknowledger} needs from its worker. */
+/** Dependencies of an {@link Acknowledger}. */
 export interface AcknowledgerParts {
   readonly requests: QueueRequests;
   readonly clock: Clock;
-  /** The client's time limit of a request, milliseconds. */
+  /** The client's request timeout. */
   readonly timeoutMs: number;
   readonly isStopping: () => boolean;
-  /** Jobs have reached their final state. `error` is `null` if their results count. */
+  /** Called when jobs reach their final state. `error` is `null` if their results were confirmed. */
   readonly onSettled: (kind: keyof WorkerReport, count: number, error: JobError | null) => void;
-  /** A node has refused a request, and a retry won't help. */
+  /** Called when a request fails with a non-retriable error. */
   readonly onRefused: (error: unknown) => void;
 }
 
@@ -43,7 +43,7 @@ interface Entry {
 /** Owns the unconfirmed results of one worker. */
 export class Acknowledger {
   readonly #parts: AcknowledgerParts;
-  /** Results that are not sent yet, by action and fields. The oldest come first. */
+  /** Unsent results, grouped by action and fields, oldest first. */
   readonly #unsent: Map<string, { result: JobResult; entries: Entry[] }> = new Map();
   #unsettled = 0;
   #inFlight = 0;
@@ -54,12 +54,12 @@ export class Acknowledger {
     this.#parts = parts;
   }
 
-  /** Number of results without a final state. */
+  /** Number of results that have not reached a final state. */
   get unsettled(): number {
     return this.#unsettled;
   }
 
-  /** Resolves with whether a node has confirmed the result. */
+  /** Queues a result. Resolves to whether a node confirmed it. */
   add(taken: TakenJob, result: JobResult): Promise<boolean> {
     const { action, fields } = result;
     const key = action === "accept" ? action : `${action} ${JSON.stringify(fields)}`;
@@ -102,7 +102,7 @@ export class Acknowledger {
     if (this.#unsent.size > 0) this.#flush();
   }
 
-  /** Returns the entries to retry. */
+  /** Sends one request, and returns the entries to retry. */
   async #sendOnce(result: JobResult, entries: readonly Entry[]): Promise<readonly Entry[]> {
     const { onRefused, requests } = this.#parts;
     let open = entries, cause: unknown;
@@ -129,7 +129,7 @@ export class Acknowledger {
     return retried;
   }
 
-  /** A stop doesn't wait for the end of a lease, which may be hours away. */
+  /** Returns the retry deadline. A stopping worker doesn't wait for lease expiry, which may be hours away. */
   #deadlineMsOf({ endedMs, taken }: Entry): number {
     const { isStopping, timeoutMs } = this.#parts;
     return Math.max(endedMs + RETRY_TIMEOUTS * timeoutMs, isStopping() ? 0 : taken.leaseEndMs);
@@ -153,8 +153,8 @@ export class Acknowledger {
     const jobs = entries.map(({ taken }) => taken.job);
     const what = `The result "${result.kind}" of ${describeJobs(jobs)}`;
     const message = outcome === "lost"
-      ? `${what} doesn't count: the lease was lost. Another worker may do the work again.`
-      : `${what} is not confirmed (${cause}). Another worker may do the work again.`;
+      ? `${what} was discarded because the lease was lost. Another worker may repeat the work.`
+      : `${what} was not confirmed (${cause}). Another worker may repeat the work.`;
     const error = new JobError(message, { jobs, outcome, cause });
     for (const { resolve, taken } of entries) {
       taken.lost.abort(error);

@@ -1,5 +1,5 @@
 /**
- * The HTTP requests of a consumer: fetch, list offsets, and commit. Each is sent once.
+ * A consumer's HTTP requests: fetch, list offsets and commit. Callers are responsible for retries.
  *
  * @module
  */
@@ -13,11 +13,11 @@ import { decodeBatches } from "./record_batch.ts";
 
 /** Options of `WalrusClient.fetch`. */
 export interface FetchOptions {
-  /** Maximum size of the response, bytes. The first batch is returned whole. Default and maximum: 1 MiB. */
+  /** Maximum response size in bytes. The first batch is returned even if it is larger. Default and maximum: 1 MiB. */
   maxBytes?: number;
-  /** Maximum time to wait for a message, milliseconds. Default: 0, maximum: 60,000. */
+  /** Maximum time to wait for a message, in milliseconds. Default: 0. Maximum: 60,000. */
   waitMs?: number;
-  /** The topic that the offset belongs to. If another one has its name now, the call rejects with `TopicRecreatedError`. */
+  /** Expected topic id. If the topic has been re-created, the call rejects with `TopicRecreatedError`. */
   topicId?: string;
   /** Cancels the fetch, which then rejects with the signal's reason. */
   signal?: AbortSignal;
@@ -25,42 +25,42 @@ export interface FetchOptions {
 
 /** The result of a fetch. */
 export interface Fetched {
-  /** In the order of their offsets. Transactions and compaction leave gaps. */
+  /** The messages, in offset order. Transactions and compaction leave gaps between offsets. */
   messages: Message[];
-  /** Messages that were skipped because their batch is corrupt. */
+  /** Offset ranges that were skipped because their batch is corrupt. */
   unreadable: OffsetRange[];
   /** Offset for the next fetch. */
   nextOffset: number;
-  /** A later topic of the same name has another id. */
+  /** The topic id. It changes if the topic is deleted and re-created. */
   topicId: string;
-  /** Number of the topic's partitions. */
+  /** Number of partitions in the topic. */
   partitionCount: number;
 }
 
 /** The offsets of one partition. */
 export interface PartitionOffsets {
   partition: number;
-  /** The log start offset. Earlier messages were trimmed. */
+  /** The log start offset. Earlier messages have been deleted. */
   startOffset: number;
-  /** The last stable offset: the offset after the last committed message. */
+  /** The last stable offset, at which `read_committed` consumers stop. */
   endOffset: number;
-  /** The committed offset of the group; `null`: it has none. */
+  /** The group's committed offset, or `null` if it has none. */
   committedOffset: number | null;
-  /** A later topic of the same name has another id. */
+  /** The topic id. It changes if the topic is deleted and re-created. */
   topicId: string;
 }
 
-/** The same while the partition's leader may be unavailable. */
+/** Like {@link PartitionOffsets}, but `endOffset` is `null` if the partition leader is unavailable. */
 export type KnownOffsets = Omit<PartitionOffsets, "endOffset"> & { endOffset: number | null };
 
-/** The body of a commit. */
+/** The body of an offset commit request. */
 export interface OffsetCommit {
   topic: string;
   topicId: string | undefined;
   offsets: readonly { partition: number | undefined; offset: number }[];
 }
 
-/** Sends the requests of one client. They are refused, and those that wait end, when `closed` aborts. */
+/** Sends a client's consumer requests. When `closed` aborts, new requests and pending reads are rejected. */
 export class Consumer {
   readonly #transport: Pick<HttpTransport, "send">;
   readonly closed: AbortSignal;
@@ -107,10 +107,10 @@ export class Consumer {
   }
 }
 
-/** @throws {UnavailableError} if the partition's end is unknown. */
+/** Returns the offsets if the end offset is known. @throws {UnavailableError} otherwise. */
 export function mustHaveEnd({ endOffset, ...offsets }: KnownOffsets): PartitionOffsets {
   if (endOffset !== null) return { ...offsets, endOffset };
-  const text = `unavailable: the leader of partition ${offsets.partition} does not answer`;
+  const text = `unavailable: the leader of partition ${offsets.partition} is not responding`;
   throw new UnavailableError(text);
 }
 

@@ -1,90 +1,90 @@
 /**
- * The client's errors. After most of them it is safe to send the request again. The exception is
- * {@link OutcomeUnknownError}: the request may have taken effect already.
+ * The client's error classes. Most of them mean that the request is safe to retry. The exception is
+ * {@link OutcomeUnknownError}: the request may already have taken effect.
  *
  * @module
  */
 
 import type { Message } from "./message_types.ts";
 
-/** Base class of all errors of the client. */
+/** Base class of all client errors. */
 export class ClientError extends Error {
   override readonly name: string = "ClientError";
 }
 
 /**
- * The node refused the request, which had no effect. `message` is the node's. (One exception: `disk full` from a topic's only
- * node, if that node is killed before there is room again; see `spec/PROTOCOL.md`.)
+ * The node rejected the request, and it had no effect. `message` comes from the node. (Exception: after `disk full`
+ * from a topic's only replica, the write can survive if the node is killed before space is freed; `spec/PROTOCOL.md`.)
  */
 export class ServerError extends ClientError {
   override readonly name: string = "ServerError";
-  /** The stable code of an HTTP error, such as `tooLarge`; `null` for errors of the text protocol. */
+  /** The stable code of an HTTP error, such as `tooLarge`, or `null` for a text protocol error. */
   code: string | null = null;
 }
 
-/** The user may not do this. `message` says which right is missing, and how to get it. */
+/** The user is not authorized. `message` names the missing ACL and how to grant it. */
 export class ForbiddenError extends ServerError {
   override readonly name: string = "ForbiddenError";
 }
 
-/** The topic doesn't exist. Create it with `register`, then try again. */
+/** The topic doesn't exist. Create it with `register`, then retry. */
 export class UnknownTopicError extends ServerError {
   override readonly name: string = "UnknownTopicError";
 }
 
 /**
- * The node can't serve now: it is starting or stopping, its disk has failed, or it is cut off from the others. The request
- * had no effect. If the client has other addresses, those nodes couldn't serve either, or there was no time to ask them.
+ * The node is unavailable: it is starting, stopping or isolated, or its disk has failed. The request had no effect. Any
+ * other configured nodes were also unavailable, or there was no time left to try them.
  */
 export class UnavailableError extends ServerError {
   override readonly name: string = "UnavailableError";
 }
 
 /**
- * The partition has no message at this offset, and waiting won't help: the offset is past its end, or the message was
- * trimmed. `message` says which offsets there are.
+ * The offset is beyond the end of the partition or below its log start offset. Retrying doesn't help. `message` states
+ * the valid range.
  */
 export class OffsetOutOfRangeError extends ServerError {
   override readonly name: string = "OffsetOutOfRangeError";
 }
 
 /**
- * The topic was deleted and created again. The offset belongs to the old topic and means nothing in the new one. Nothing was
- * read or moved. To go on with the new topic, get its `offsets()` and begin there.
+ * The topic was deleted and re-created, and the offset refers to the old topic. Nothing was read or committed. To
+ * continue with the new topic, call `offsets()` and start from there.
  */
 export class TopicRecreatedError extends OffsetOutOfRangeError {
   override readonly name: string = "TopicRecreatedError";
 }
 
 /**
- * The topic has several partitions, and an offset is a place in one of them: name it, as in `logs/3`. `WalrusClient.offsets`
- * lists them.
+ * The topic has several partitions, and the request didn't specify one. Use a partition name such as `logs/3`.
+ * `WalrusClient.offsets` lists the partitions.
  */
 export class PartitionNeededError extends ServerError {
   override readonly name: string = "PartitionNeededError";
 }
 
-/** A transaction's group isn't where the transaction has read from: somebody else has moved it. Nothing was written. */
+/** Another client changed the group's committed offsets after the transaction read them. Nothing was written. */
 export class PositionMovedError extends ServerError {
   override readonly name: string = "PositionMovedError";
 }
 
-/** The client could not connect to any address. `message` gives the reason for each. */
+/** The client could not connect to any address. `message` includes the reason for each. */
 export class ConnectError extends ClientError {
   override readonly name: string = "ConnectError";
 }
 
-/** No node answered in time. The request had no effect, or can be repeated without harm. */
+/** No node responded in time. The request had no effect, or is idempotent. */
 export class RequestTimeoutError extends ClientError {
   override readonly name: string = "RequestTimeoutError";
 }
 
 /**
- * The request was sent, but its answer was lost: it may have taken effect or not. The node can report this, too, when it lost
- * the answer of another node (`ERR outcome unknown …`).
+ * The request was sent but its response was lost, so it may or may not have taken effect. A node also reports this if
+ * it loses the response to a forwarded request (`ERR outcome unknown …`).
  *
- * The client never repeats `put`, `get` and `http`. A repeated `put` could append the message twice, and a repeated `get` could
- * skip one. It does repeat `produce`, `commit` and transactions: they reject with this error only when their time is up.
+ * The client never retries `put`, `get` or `http` in this case: `put` could create a duplicate, and `get` could skip a
+ * message. It does retry `produce`, `commit` and transactions, which reject with this error only after a timeout.
  */
 export class OutcomeUnknownError extends ClientError {
   override readonly name: string = "OutcomeUnknownError";
@@ -95,28 +95,28 @@ export class ClientClosedError extends ClientError {
   override readonly name: string = "ClientClosedError";
 }
 
-/** Too many requests are waiting (`maxWaiting`), so this one was not sent. Await some of them first. */
+/** The request was not sent because `maxWaiting` requests are already queued. Await some of them first. */
 export class TooManyRequestsError extends ClientError {
   override readonly name: string = "TooManyRequestsError";
   constructor(maxWaiting: number) {
     super(
-      `${maxWaiting} requests are waiting to be sent: await some of them before you make more.`,
+      `${maxWaiting} requests are already queued: await some of them before sending more.`,
     );
   }
 }
 
-/** The arguments are wrong, for example a bad topic name or a message that is too long. Nothing was sent. */
+/** An argument is invalid, such as a malformed topic name or an oversized message. Nothing was sent. */
 export class InvalidRequestError extends ClientError {
   override readonly name: string = "InvalidRequestError";
 }
 
 /**
- * Reports jobs to a worker's `onError`. `outcome` says what became of them:
+ * Reports a problem with jobs to a worker's `onError`. `outcome` is one of:
  *
- * - `failed`: the handler threw `cause`, or the loop was left during the job. The attempt counts.
- * - `lost`: the lease was lost, so the result doesn't count. Another worker may do the job again.
- * - `unconfirmed`: no node confirmed the result in time. It may count or not.
- * - `running`: `close()` has stopped waiting for the handler.
+ * - `failed`: the handler threw `cause`, or the loop exited during the job. This counts as a delivery attempt.
+ * - `lost`: the lease was lost, so the result was discarded. Another worker may process the job again.
+ * - `unconfirmed`: no node confirmed the result in time. It may or may not have been recorded.
+ * - `running`: `close()` timed out waiting for the handler.
  */
 export class JobError extends ClientError {
   override readonly name: string = "JobError";
@@ -133,7 +133,7 @@ export class JobError extends ClientError {
   }
 }
 
-/** The other side doesn't speak this protocol. */
+/** The peer violated the protocol, or is not a Walrus node. */
 export class ProtocolError extends ClientError {
   override readonly name: string = "ProtocolError";
 }

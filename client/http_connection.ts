@@ -1,6 +1,6 @@
 /**
- * The client's side of one persistent HTTP/1.1 connection (RFC 9112). It works over any `Connection`: TCP, TLS or a
- * simulation. It has one request in flight at a time.
+ * The client side of a persistent HTTP/1.1 connection (RFC 9112). It works over any `Connection`: TCP, TLS or
+ * simulated. Only one request is in flight at a time.
  *
  * @module
  */
@@ -14,7 +14,7 @@ import { PROCESS_PAUSED_MS } from "./dispatcher.ts";
 const HEAD_BYTES_MAX = 64 * 1024;
 const BODY_BYTES_MAX = 128 * 1024 * 1024;
 const READ_BYTES = 64 * 1024;
-/** A long request is written in parts of this size. Each part counts as progress. */
+/** A large request is written in chunks of this size. Each chunk counts as progress for the timeout. */
 const WRITE_BYTES = 256 * 1024;
 const LINE_FEED = 0x0a;
 const STATUS_LINE = /^HTTP\/1\.([01]) (\d{3})\b/;
@@ -28,22 +28,22 @@ export interface HttpResponse {
   readonly body: Uint8Array;
 }
 
-/** Limits of one exchange. */
+/** Options of one request-response exchange. */
 export interface ExchangeOptions {
-  /** Maximum time without a byte sent or received, milliseconds. */
+  /** Maximum time without any bytes sent or received. */
   readonly timeoutMs: number;
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Owned by `HttpTransport`. */
+/** Sends requests and parses responses on one connection. `HttpTransport` owns and pools these connections. */
 export class HttpConnection {
   readonly #connection: Connection;
   readonly #clock: Clock;
   readonly #decoder = new TextDecoder();
   readonly #buffer = new Uint8Array(READ_BYTES);
-  /** The part of the buffer that is received and not parsed. */
+  /** The received but unparsed slice of the buffer. */
   #unread: Uint8Array = this.#buffer.subarray(0, 0);
-  /** The read that is pending between two exchanges. It detects that the node closes the connection. */
+  /** The read that is pending while the connection is idle. It detects a close by the node. */
   #idleRead: Promise<boolean> | null = null;
   #progressMs = 0;
   #timer: Timer | null = null;
@@ -54,12 +54,12 @@ export class HttpConnection {
     this.#clock = clock;
   }
 
-  /** Whether it can take another request. */
+  /** Whether the connection can accept another request. */
   get isOpen(): boolean {
     return this.#isOpen;
   }
 
-  /** When bytes were last sent or received. */
+  /** Time at which bytes were last sent or received. */
   get progressMs(): number {
     return this.#progressMs;
   }
@@ -73,7 +73,7 @@ export class HttpConnection {
     signal?.addEventListener("abort", close);
     this.#progressMs = this.#clock.nowMs();
     this.#watch(timeoutMs);
-    // A node may refuse a long request before it has read it. So the response doesn't wait for the write.
+    // Read the response concurrently, because a node may reject a large request before reading all of it.
     let isWritten = false;
     this.#write(request).then(() => isWritten = true, () => {});
     const response = await this.#readResponse().catch(() => null);
@@ -94,7 +94,7 @@ export class HttpConnection {
     const clock = this.#clock, sinceMs = this.#progressMs, atMs = sinceMs + timeoutMs;
     const expire = () => this.#progressMs === sinceMs ? this.close() : this.#watch(timeoutMs);
     this.#timer = clock.after(Math.max(0, atMs - clock.nowMs()), () => {
-      // ⛔ A late timer means that this process was blocked, for example by a handler. The response may have arrived.
+      // ⛔ A late timer means that this process was blocked, for example by a handler. Check for a response first.
       if (clock.nowMs() - atMs <= PROCESS_PAUSED_MS) expire();
       else this.#timer = clock.after(PROCESS_PAUSED_MS, expire);
     });
@@ -112,10 +112,10 @@ export class HttpConnection {
     read.then(() => this.#idleRead === read && this.close());
   }
 
-  /** Returns false at the end of the stream. */
+  /** Reads more data into the buffer. Returns false at the end of the stream. */
   async #receive(): Promise<boolean> {
     const count = await this.#connection.read(this.#buffer);
-    // ⛔ After a timeout the stream ends, too. That must not look like the end of a body without a length.
+    // ⛔ A timeout also ends the stream. Don't mistake that for the end of a close-delimited body.
     if (!this.#isOpen) throw new Error("The connection is closed.");
     if (count === null) return false;
     this.#unread = this.#buffer.subarray(0, count);
@@ -137,7 +137,7 @@ export class HttpConnection {
     return { status, head, body: joinBytes(body) };
   }
 
-  /** Nodes send a length. Proxies may use the other two forms. */
+  /** Reads the body. Nodes always send `Content-Length`, but proxies may send chunked or close-delimited bodies. */
   async #readBody(head: string): Promise<Uint8Array[]> {
     if (/^transfer-encoding:.*chunked/im.test(head)) return this.#readChunks();
     const [, length] = /^content-length:[ \t]*(\d+)/im.exec(head) ?? [];
@@ -163,7 +163,7 @@ export class HttpConnection {
     return chunks;
   }
 
-  /** Reads whole lines until their text matches. */
+  /** Reads complete lines until the accumulated text matches `end`. */
   async #readUntil(end: RegExp): Promise<string> {
     for (let text = ""; text.length <= HEAD_BYTES_MAX;) {
       if (this.#unread.length === 0) await this.#mustReceive();
@@ -171,12 +171,12 @@ export class HttpConnection {
       text += this.#decoder.decode(this.#consume(length));
       if (end.test(text)) return text;
     }
-    throw new Error("The head of the response is too long.");
+    throw new Error("The response headers are too large.");
   }
 
   async #readBytes(length: number, lengthMax: number): Promise<Uint8Array> {
     if (!(length >= 0 && length <= lengthMax)) {
-      throw new Error("The length of the body is invalid.");
+      throw new Error("The response body has an invalid length.");
     }
     const bytes = new Uint8Array(length);
     for (let at = 0; at < length;) {

@@ -1,7 +1,6 @@
 /**
- * Sends all HTTP requests of a client (spec/HTTP.md): those of producers, consumers, workers and `client.http()`. It
- * keeps connections for the next request, and fails over to the next node. A request whose repetition could do harm
- * is sent at most once.
+ * Sends all HTTP requests of a client (spec/HTTP.md), for producers, consumers, workers and `client.http()`. It pools
+ * connections and fails over between nodes. A non-idempotent request is executed at most once.
  *
  * @module
  */
@@ -23,22 +22,22 @@ import { type ExchangeOptions, HttpConnection, type HttpResponse } from "./http_
 import type { KnownNode, NodeSelector } from "./node_selector.ts";
 import { errorFrom } from "./response_values.ts";
 
-/** Idle connections that are kept to one node. Further ones are closed. */
+/** Maximum number of pooled idle connections per node. */
 const IDLE_CONNECTIONS_MAX = 64;
 /** Maximum number of bulk requests in flight. Each needs a connection, and a topic may have 10,000 partitions. */
 const BULK_REQUESTS_MAX = 128;
-/** The request had no effect, and another node may serve it: 408 closes an idle connection. */
+/** Statuses that mean the request had no effect and can go to another node. 408 closes an idle connection. */
 const STATUSES_TO_FAIL_OVER: readonly number[] = [408, 429, 503];
-/** A proxy got no response from the node. */
+/** Statuses that mean a proxy received no response from the node. */
 const STATUSES_OF_LOST_RESPONSE: readonly number[] = [502, 504];
 
 /** Method and path, such as `GET /v1/topics?limit=10`. */
 export type HttpRequest = `${"GET" | "POST" | "PUT" | "PATCH" | "DELETE"} /${string}`;
 
-/** What a request may have besides its body. */
+/** Options of an HTTP request. */
 export interface HttpOptions {
   headers?: Readonly<Record<string, string>>;
-  /** Ends the wait for the response. The request may take effect all the same. */
+  /** Cancels the wait for the response. The request may still take effect. */
   signal?: AbortSignal;
 }
 
@@ -46,19 +45,19 @@ export interface HttpOptions {
 export interface SendOptions<T> extends HttpOptions {
   /** Sent as JSON, unless it is a `Uint8Array`. */
   body?: unknown;
-  /** Whether the request may be repeated at the next node if its response is lost. Default: only a `GET`. */
+  /** Whether the request can be retried on the next node if its response is lost. Default: true only for `GET`. */
   isRepeatable?: boolean;
-  /** The caller may send one for each partition, so it waits for its turn. Not for long polls. */
+  /** Limits concurrency, for requests that the caller may send once per partition. Don't set it for long polls. */
   isBulk?: boolean;
-  /** Converts a successful response. If it throws, the response counts as lost. Default: it parses JSON. */
+  /** Decodes a successful response. If it throws, the response counts as lost. Default: parses JSON. */
   decode?: (response: HttpResponse) => T;
-  /** Replaces the client's time limit, milliseconds. */
+  /** Overrides the client's request timeout. */
   timeoutMs?: number;
-  /** Whether a successful response reports failures of single items. The next request then goes to another node. */
+  /** Returns whether a successful response reports per-item failures. If so, the next request goes to another node. */
   isPartialFailure?: (json: T) => boolean;
 }
 
-/** See `ClientOptions`. */
+/** Options of an {@link HttpTransport}. See `ClientOptions`. */
 export interface HttpTransportOptions {
   network: Pick<Network, "connect">;
   clock: Clock;
@@ -68,7 +67,7 @@ export interface HttpTransportOptions {
   connectTimeoutMs: number;
 }
 
-/** The result of one attempt at one node. Only after `lost` may a request that wasn't served have taken effect. */
+/** The result of one attempt on one node. After `lost`, the request may have taken effect. */
 type Outcome =
   | { kind: "served"; json: unknown }
   | { kind: "failed"; error: Error }
@@ -76,14 +75,14 @@ type Outcome =
 
 type Decode = (response: HttpResponse) => unknown;
 
-/** One per client. */
+/** Owns a client's HTTP connection pool, and selects the node for each request. */
 export class HttpTransport {
   readonly #nodes: NodeSelector;
   readonly #options: HttpTransportOptions;
   readonly #login: Readonly<Record<string, string>>;
-  /** Idle connections. The last one of a node was used last. */
+  /** Idle connections per node, with the most recently used last. */
   readonly #idle: Map<KnownNode, HttpConnection[]> = new Map();
-  /** Requests in flight that change something. */
+  /** Mutating requests in flight. */
   readonly #changes: Set<Promise<unknown>> = new Set();
   readonly #bulk = new Semaphore(BULK_REQUESTS_MAX);
   #sweep: Timer | null = null;
@@ -96,11 +95,11 @@ export class HttpTransport {
   }
 
   /**
-   * Tries one node after the other, until one serves the request. Returns the decoded response; `undefined` if it
-   * has no body. A `waitMs` in the query is added to the time limit.
+   * Tries the nodes in order until one serves the request. Returns the decoded response, or `undefined` if it has no
+   * body. A `waitMs` query parameter extends the timeout.
    *
-   * @throws {OutcomeUnknownError} if the response is lost, unless the request is repeatable.
-   * @throws {UnavailableError} if the nodes that respond are unavailable.
+   * @throws {OutcomeUnknownError} if the response is lost, unless the request is idempotent.
+   * @throws {UnavailableError} if all responding nodes are unavailable.
    * @throws {RequestTimeoutError} if no node responds.
    */
   send<T>(request: HttpRequest, options: SendOptions<T> = {}): Promise<T> {
@@ -112,7 +111,7 @@ export class HttpTransport {
     return response.finally(() => this.#changes.delete(response));
   }
 
-  /** Closes idle connections, and keeps no more. Resolves when all requests that change something have ended. */
+  /** Closes idle connections and disables pooling. Resolves when all mutating requests have completed. */
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#sweep?.cancel();
@@ -123,10 +122,10 @@ export class HttpTransport {
   #sendInTurn<T>(request: HttpRequest, options: SendOptions<T>): Promise<T> {
     const { clock, timeoutMs } = this.#options, startMs = clock.nowMs();
     return this.#bulk.take(() => {
-      // If no node responds, each turn would take the whole time limit again.
+      // Count the time in the queue. Otherwise, if no node responds, each queued request would wait a full timeout.
       if (clock.nowMs() - startMs < timeoutMs) return this.#send(request, options);
       throw new RequestTimeoutError(
-        `${request}: not sent, because earlier requests took ${timeoutMs} ms.`,
+        `${request}: not sent, timed out after ${timeoutMs} ms waiting for earlier requests.`,
       );
     });
   }
@@ -141,7 +140,7 @@ export class HttpTransport {
     const failures: string[] = [];
     let refusal: UnavailableError | null = null;
     for (const node of candidates) {
-      // If all others are silent, this node gets the whole time limit: the network may just be slow.
+      // If no other node responded, the last one gets the full timeout, because the network may just be slow.
       const mustProbe: boolean = node !== candidates.at(-1) || refusal !== null;
       const outcome: Outcome = await this.#sendTo(node, bytes, {
         ...limits,
@@ -159,7 +158,7 @@ export class HttpTransport {
       }
       if (!signal?.aborted) this.#nodes.onFailure(node);
       if (outcome.kind === "lost" && !isRepeatable) {
-        throw new OutcomeUnknownError(`${request}: ${outcome.reason} So it may be done or not.`);
+        throw new OutcomeUnknownError(`${request}: ${outcome.reason} The request may or may not have taken effect.`);
       }
       signal?.throwIfAborted();
       if (outcome.kind === "unavailable") refusal = new UnavailableError(outcome.reason);
@@ -179,7 +178,7 @@ export class HttpTransport {
     try {
       options.signal?.throwIfAborted();
       const response = await connection.exchange(request, options);
-      // The node may have closed a kept connection just now. A read can be repeated on another one.
+      // The node may have just closed a pooled connection. Retry an idempotent request on another one.
       const isStale = response === null && idle !== null &&
         clock.nowMs() - startMs < options.timeoutMs;
       if (isStale && options.isRepeatable && !options.signal?.aborted) {
@@ -192,8 +191,8 @@ export class HttpTransport {
   }
 
   /**
-   * The operating system accepts connections for a frozen process, too. The probe detects that before a request is at
-   * stake.
+   * Opens a connection. The kernel accepts connections even for a hung process, so `mustProbe` first checks that the
+   * node responds, before a real request can be lost.
    */
   async #connect(
     node: KnownNode,
@@ -206,7 +205,7 @@ export class HttpTransport {
     const connection = await open();
     if (!mustProbe) return connection;
     if (await connection.exchange(encodeRequest("GET /live", {}), { timeoutMs }) === null) {
-      throw new Error(`${formatAddress(node.address)} did not answer within ${timeoutMs} ms.`);
+      throw new Error(`${formatAddress(node.address)} did not respond within ${timeoutMs} ms.`);
     }
     return connection.isOpen ? connection : await open();
   }
@@ -219,7 +218,7 @@ export class HttpTransport {
     return null;
   }
 
-  /** Load balancers drop idle connections silently. The outcome of a request on such a connection would be unknown. */
+  /** Excludes long-idle connections. Load balancers drop them silently, which would cause unknown outcomes. */
   #isUsable(node: KnownNode, { isOpen, progressMs }: HttpConnection): boolean {
     return isOpen && !this.#isClosed && this.#options.clock.nowMs() - progressMs < QUIET_MS &&
       (progressMs > node.failedMs || this.#nodes.count === 1);
@@ -247,7 +246,7 @@ export class HttpTransport {
 }
 
 /**
- * Whether a later attempt may succeed. After {@link OutcomeUnknownError} only an idempotent request may be repeated.
+ * Returns whether a retry may succeed. After {@link OutcomeUnknownError}, retry only idempotent requests.
  */
 export function isRetriable(error: unknown): boolean {
   return error instanceof OutcomeUnknownError || error instanceof RequestTimeoutError ||
@@ -258,7 +257,7 @@ function outcomeOf(
   response: HttpResponse | null,
   { address, decode }: { address: string; decode: Decode },
 ): Outcome {
-  const lost = { kind: "lost", reason: `${address} did not answer.` } as const;
+  const lost = { kind: "lost", reason: `${address} did not respond.` } as const;
   if (response === null) return lost;
   const { status } = response, parsed = tryDecode(response, status < 300 ? decode : jsonOf);
   if (status < 300) return parsed === null ? lost : { kind: "served", json: parsed.json };
@@ -271,7 +270,7 @@ function outcomeOf(
     return { kind: "failed", error: Object.assign(errorFrom(detail), { code }) };
   }
   if (STATUSES_OF_LOST_RESPONSE.includes(status)) return lost;
-  return { kind: "failed", error: new ProtocolError(`${summary}: is this Walrus?`) };
+  return { kind: "failed", error: new ProtocolError(`${summary}: is this a Walrus node?`) };
 }
 
 function isRead(request: HttpRequest): boolean {
@@ -308,17 +307,17 @@ function encodeRequest(
   const encoder = new TextEncoder(), isBytes = body instanceof Uint8Array;
   const content = isBytes ? body : encoder.encode(JSON.stringify(body));
   const fields = Object.entries({
-    // A node in an open cluster answers browsers only if it knows the name. This one is always known.
+    // A cluster without authentication accepts only known `Host` values. `localhost` is always accepted.
     host: "localhost",
     "content-type": isBytes ? "application/octet-stream" : "application/json",
     "content-length": `${content.length}`,
     ...headers,
   }).map(([name, value]) => `${name}: ${value}`);
   const lines = [`${request} HTTP/1.1`, ...fields];
-  // ⛔ A line break could begin a second request. Its response would go to the next user of the connection.
+  // ⛔ A line break could inject a second request, whose response would go to the connection's next user.
   if (lines.some((line) => /[\r\n]/.test(line))) {
     throw new InvalidRequestError(
-      `${JSON.stringify(request)} has a line break in its path or in a header: encode it.`,
+      `${JSON.stringify(request)} has a line break in its path or in a header: percent-encode it.`,
     );
   }
   return concatBytes([encoder.encode(`${lines.join("\r\n")}\r\n\r\n`), content]);

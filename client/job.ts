@@ -1,5 +1,5 @@
 /**
- * A job, from its `take` to its result.
+ * A queue job, from its delivery to its acknowledgement.
  *
  * @module
  */
@@ -8,28 +8,28 @@ import { decodeJsonBytes, type JsonBytes } from "./json_bytes.ts";
 import type { Message } from "./message_types.ts";
 
 /**
- * A message that this worker has taken. Nobody else gets it while the worker lives and works on it.
+ * A message that this worker has acquired. No other worker receives it while this worker holds the lease.
  *
- * Only the first of `accept`, `release`, `reject` and `giveBack` counts. They resolve with whether a node has confirmed
- * that result, and never reject: `QueueOptions.onError` gets the reason.
+ * Only the first call to `accept`, `release`, `reject` or `giveBack` takes effect. Each resolves to whether a node
+ * confirmed the result. They never reject: errors go to `QueueOptions.onError`.
  */
 export interface Job extends Message {
   readonly topic: string;
-  /** 1 the first time. */
+  /** The delivery attempt, starting at 1. */
   readonly attempt: number;
-  /** Aborts if the lease is lost, or the result is not confirmed: another worker may do the job again. */
+  /** Aborts if the lease is lost or the result is unconfirmed. Another worker may then process the job again. */
   readonly lost: AbortSignal;
-  /** Finishes the job. */
+  /** Acknowledges the job as successfully processed. */
   accept(): Promise<boolean>;
-  /** Ends this attempt as failed. `delayMs` replaces the queue's backoff before the next one. */
+  /** Marks this attempt as failed. `delayMs` overrides the queue's backoff before the next attempt. */
   release(options?: { delayMs?: number; reason?: string }): Promise<boolean>;
-  /** Sends the job to the dead letters. */
+  /** Dead-letters the job. */
   reject(reason?: string): Promise<boolean>;
-  /** Returns a job whose work has not begun. No attempt counts. */
+  /** Returns an unstarted job to the queue, without counting a delivery attempt. */
   giveBack(): Promise<boolean>;
 }
 
-/** A job in the response of `take`. */
+/** A job in the response to a `take` request. */
 export interface JobJson {
   partition: number;
   offset: number;
@@ -41,16 +41,16 @@ export interface JobJson {
   attempt: number;
 }
 
-/** The result of a job. Equal results share a request. */
+/** The result of a job. Identical results are batched into one request. */
 export interface JobResult {
-  /** Its number in the worker's report. */
+  /** The counter that it increments in the worker's report. */
   readonly kind: "accepted" | "released" | "rejected" | "returned";
   readonly action: "accept" | "release" | "reject";
-  /** The request's body, without the receipts. */
+  /** The request body, without the receipts. */
   readonly fields: object;
 }
 
-/** What the jobs of one `take` have in common. */
+/** State shared by all jobs of one `take` response. */
 export interface Delivery {
   readonly topic: string;
   readonly leaseMs: number;
@@ -58,25 +58,25 @@ export interface Delivery {
   /** See `TakeResponse`. */
   readonly afterExpiry: boolean;
   readonly receivedMs: number;
-  /** Sends the result. Resolves with whether it is confirmed. */
+  /** Sends the result. Resolves to whether it was confirmed. */
   readonly acknowledge: (job: TakenJob, result: JobResult) => Promise<boolean>;
 }
 
 const ACCEPTED: JobResult = { kind: "accepted", action: "accept", fields: {} };
 const RETURNED: JobResult = { kind: "returned", action: "release", fields: { begun: false } };
-/** Nodes keep no more of a reason. */
+/** Nodes truncate a reason to this length. */
 const REASON_CHARS_MAX = 200;
 
-/** The worker's side of a job. */
+/** The worker's internal state for an acquired job. */
 export class TakenJob {
-  /** What the handler gets. */
+  /** The object that is passed to the handler. */
   readonly job: Job;
   readonly receipt: string;
   readonly delivery: Delivery;
-  /** When the lease was last granted. */
+  /** Time at which the lease was granted or last renewed. */
   leasedMs: number;
   #result: Promise<boolean> | null = null;
-  /** Made on demand: it costs more than the rest of the job. */
+  /** Created lazily, because it costs more than the rest of the job. */
   #lost: AbortController | null = null;
 
   constructor(json: JobJson, delivery: Delivery) {
@@ -90,7 +90,7 @@ export class TakenJob {
     return this.job.attempt >= this.delivery.attemptsMax;
   }
 
-  /** Whether an earlier attempt has failed. The job may have crashed that worker. */
+  /** Whether an earlier attempt failed. If so, the job may have crashed its previous worker. */
   get isRetry(): boolean {
     return this.job.attempt > 1;
   }
@@ -111,12 +111,12 @@ export class TakenJob {
     return this.#lost ??= new AbortController();
   }
 
-  /** Returns the job without an attempt. It is due again after `delayMs`. */
+  /** Returns the job without counting an attempt. It becomes available again after `delayMs`. */
   postpone(delayMs: number): void {
     this.end({ ...RETURNED, fields: { ...RETURNED.fields, delayMs } });
   }
 
-  /** Only the first result counts. */
+  /** Sends the job's result. Only the first call takes effect. */
   end(result: JobResult): Promise<boolean> {
     return this.#result ??= this.delivery.acknowledge(this, result);
   }
@@ -149,11 +149,11 @@ class HandlerJob implements Job {
     return this.#taken.lost.signal;
   }
 
-  // These are fields, so that a handler can destructure its job.
+  // These are arrow functions, so that a handler can destructure its job.
   readonly accept: Job["accept"] = () => this.#taken.end(ACCEPTED);
   readonly giveBack: Job["giveBack"] = () => this.#taken.end(RETURNED);
   readonly release: Job["release"] = ({ delayMs, reason } = {}) => {
-    // A delay with jitter has a fraction, which nodes refuse.
+    // Round up, because a jittered delay can be fractional and nodes accept only integers.
     const fields = {
       delayMs: delayMs && Math.ceil(delayMs),
       reason: reason?.slice(0, REASON_CHARS_MAX),
@@ -166,7 +166,7 @@ class HandlerJob implements Job {
   };
 }
 
-/** Names jobs in a message: `job mails/0@17`, or `3 jobs, first mails/0@17`. */
+/** Describes jobs for an error message: `job mails/0@17`, or `3 jobs, first mails/0@17`. */
 export function describeJobs(jobs: readonly Job[]): string {
   const { offset, partition, topic } = jobs[0]!, place = `${topic}/${partition}@${offset}`;
   return jobs.length === 1 ? `job ${place}` : `${jobs.length} jobs, first ${place}`;

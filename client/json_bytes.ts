@@ -1,20 +1,20 @@
 /**
- * Bytes in the JSON of the HTTP API: a text, or `{ base64 }`. Node 20 has no `toBase64()`.
+ * The HTTP API's JSON encoding of bytes: a string, or `{ base64 }`. Avoids `toBase64()`, which Node 20 lacks.
  *
  * @module
  */
 
 import type { Bytes } from "./message_types.ts";
 
-/** Arguments of one call of `String.fromCharCode`. */
+/** Maximum number of arguments per `String.fromCharCode` call. */
 const CHARS_PER_STEP = 8192;
-/** A text of this length is sent as base64 if JSON's escapes would make it longer than that. */
+/** Strings of at least this length are sent as Base64 if JSON escaping would make them larger than Base64. */
 const LONG_TEXT_CHARS = 1024;
 
-/** A key, a value or the value of a header. */
+/** A key, a value or a header value. */
 export type JsonBytes = string | { base64: string } | null;
 
-/** The result takes at most 4/3 of the bytes, which nodes allow for. Short texts are an exception. */
+/** Encodes bytes for JSON. Except for short strings, the result is at most 4/3 of the input, as nodes allow. */
 export function encodeJsonBytes(bytes: Bytes | null): JsonBytes {
   if (bytes === null) return null;
   if (typeof bytes === "string") {

@@ -1,5 +1,5 @@
 /**
- * Extends the leases of running jobs, many in one request.
+ * Renews the leases of running jobs in batches.
  *
  * @module
  */
@@ -10,21 +10,21 @@ import { JobError } from "./errors.ts";
 import { describeJobs, type TakenJob } from "./job.ts";
 import { type QueueRequests, REQUEST_JOBS_MAX, RETRY_MS } from "./queue_requests.ts";
 
-/** A lease is extended after this share of its time. Those that are half as old join the request. */
+/** Fraction of the lease duration after which it is renewed. Leases at half that age are renewed with it. */
 const EXTEND_AFTER = 1 / 3;
-/** An extension gives a node up after this share of the lease, so that time remains for the next node. */
+/** Per-node renewal timeout, as a fraction of the lease duration. It leaves time to try another node. */
 const TIMEOUT_SHARE = 1 / 4;
 const TIMEOUT_MS_MIN = 500;
 
-/** What a {@link LeaseRenewer} needs from its worker. */
+/** Dependencies of a {@link LeaseRenewer}. */
 export interface LeaseRenewerParts {
   readonly requests: QueueRequests;
   readonly clock: Clock;
-  /** The client's time limit of a request, milliseconds. */
+  /** The client's request timeout. */
   readonly timeoutMs: number;
 }
 
-/** One per worker. */
+/** Owns the renewal timer for the running jobs of one `QueueWorker`. */
 export class LeaseRenewer {
   readonly #parts: LeaseRenewerParts;
   readonly #jobs: Set<TakenJob> = new Set();
@@ -35,7 +35,7 @@ export class LeaseRenewer {
     this.#parts = parts;
   }
 
-  /** Keeps the job's lease until {@link delete}. */
+  /** Renews the job's lease until {@link delete} is called. */
   add(taken: TakenJob): void {
     this.#jobs.add(taken);
     this.#arm(dueMsOf(taken, EXTEND_AFTER));
@@ -45,7 +45,7 @@ export class LeaseRenewer {
     this.#jobs.delete(taken);
   }
 
-  /** Call it when no job is left. */
+  /** Cancels the timer. Call it when no jobs remain. */
   stop(): void {
     this.#timer?.timer.cancel();
   }
@@ -80,13 +80,13 @@ export class LeaseRenewer {
       this.#parts.timeoutMs,
       Math.max(TIMEOUT_SHARE * leaseMs, TIMEOUT_MS_MIN),
     );
-    // A handler must hear of the end of its lease, also while this request tries one node after the other.
+    // Notify handlers of lease expiry even while this request is still trying other nodes.
     const watch = () => {
       for (const taken of jobs) if (clock.nowMs() >= taken.leaseEndMs) this.#lose(taken, undefined);
       timer = clock.after(RETRY_MS, watch);
     };
     let timer = clock.after(TIMEOUT_MS_MIN, watch);
-    // An error that lasts is reported with the job's result.
+    // Ignore errors here. A persistent error is reported with the job's result.
     const results = await requests.update(jobs, {
       action: "extend",
       fields: { leaseMs },
@@ -101,12 +101,12 @@ export class LeaseRenewer {
     }
   }
 
-  /** Only `leaseLost` is final: a late extension counts if nobody else has taken the job. */
+  /** Notifies the handler. Only `leaseLost` is final: a late renewal succeeds if no other worker acquired the job. */
   #lose(taken: TakenJob, code: string | undefined): void {
     if (!this.#jobs.has(taken)) return;
     if (code === "leaseLost") this.#jobs.delete(taken);
     if (taken.lost.signal.aborted) return;
-    const jobs = [taken.job], message = `The lease of ${describeJobs(jobs)} has ended.`;
+    const jobs = [taken.job], message = `The lease of ${describeJobs(jobs)} has expired.`;
     taken.lost.abort(new JobError(message, { jobs, outcome: "lost" }));
   }
 }

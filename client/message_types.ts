@@ -1,58 +1,58 @@
 /**
- * Messages as an application writes and reads them.
+ * The message types of the client API.
  *
  * @module
  */
 
-/** A message in a topic, whoever wrote it: a client like this one, or a Kafka client. */
+/** A consumed message. It may have been produced through any protocol. */
 export interface Message {
-  /** Number of its partition, from 0. */
+  /** Partition number, starting at 0. */
   partition: number;
-  /** Its place in the partition, counted from 0. */
+  /** Offset within the partition, starting at 0. */
   offset: number;
-  /** When it was written, milliseconds since 1970; `null`: its producer gave it no valid timestamp. */
+  /** Timestamp in milliseconds since the Unix epoch, or `null` if the producer set no valid timestamp. */
   timestampMs: number | null;
   key: Uint8Array | null;
-  /** In the order in which they were written. Names may repeat. */
+  /** Headers in their original order. Names may repeat. */
   headers: readonly MessageHeader[];
-  /** `null` only if a producer chose that: in Kafka it means that the key is deleted. Bytes are a view of a larger buffer. */
+  /** The value, as a view of a larger buffer. `null` is a tombstone, as in Kafka. */
   value: Uint8Array | null;
 }
 
-/** One of a message's headers. Names may repeat. */
+/** A message header. */
 export interface MessageHeader {
   readonly name: string;
   readonly value: Uint8Array | null;
 }
 
-/** A message as it is encoded. */
+/** A message that is ready to be encoded into a record batch. */
 export interface NewRecord {
   readonly timestampMs: number;
-  /** Key, value, and then name and value of each header. */
+  /** The key, the value, and then the name and value of each header. */
   readonly fields: readonly (Uint8Array | null)[];
 }
 
-/** Bytes, or text, which is sent as UTF-8. */
+/** Bytes, or a string to send as UTF-8. */
 export type Bytes = Uint8Array | string;
 
-/** A message to append, with more than its value. A {@link Message} is one, too. */
+/** A message to produce, with an optional key, headers and timestamp. A {@link Message} is also accepted. */
 export interface NewMessage {
   value: Bytes | null;
   /** Messages with the same key go to the same partition, as with Kafka clients. Default: none. */
   key?: Bytes | null;
   headers?: readonly { name: string; value: Bytes | null }[];
-  /** Milliseconds since 1970. Default: now. */
+  /** Milliseconds since the Unix epoch. Default: the current time. */
   timestampMs?: number | null;
 }
 
-/** Where a message is. */
+/** The partition and offset of a message. */
 export interface MessagePosition {
-  /** Number of the partition, from 0. */
+  /** Partition number, starting at 0. */
   partition: number;
   offset: number;
 }
 
-/** Adjacent offsets of one partition, from `offset` on. */
+/** A range of consecutive offsets in one partition, starting at `offset`. */
 export interface OffsetRange extends MessagePosition {
   count: number;
 }

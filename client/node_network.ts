@@ -1,5 +1,5 @@
 /**
- * Connections to nodes, on Deno and on Node.
+ * The client's default network, for Deno and Node.
  *
  * @module
  */
@@ -7,20 +7,20 @@
 import type { Address, Connection, Network } from "../world/network.ts";
 import { connectSocket } from "../world/real/socket_connection.ts";
 
-/** Bytes that may arrive before they are read. Then the sender has to wait. */
+/** Maximum number of received bytes to buffer before applying backpressure. */
 const UNREAD_BYTES_MAX = 256 * 1024;
 
 /** TLS options of a client. */
 export interface ClientTls {
-  /** Certificate of the CA that signed the nodes' certificates, in PEM. Default: the public CAs that the runtime trusts. */
+  /** PEM certificate of the CA that signed the nodes' certificates. Default: the runtime's trusted CAs. */
   authority?: string;
 }
 
-/** Makes connections through `node:net`, with or without TLS. */
+/** Opens connections through `node:net`, with or without TLS. */
 export class NodeNetwork implements Pick<Network, "connect"> {
   readonly #authorities: readonly string[] | null;
 
-  /** @param tls `null`: connections are plain TCP. */
+  /** @param tls TLS options, or `null` for plaintext TCP. */
   constructor(tls: ClientTls | null = null) {
     this.#authorities = tls && (tls.authority === undefined ? [] : [tls.authority]);
   }

@@ -1,6 +1,6 @@
 /**
- * Selects the node for the next request. All connections of a client share one selector, whatever their protocol. So a
- * failure that one of them detects is a failover for all.
+ * Selects the node for the next request. All connections of a client share one selector, so a failure detected through
+ * either protocol causes both to fail over.
  *
  * @module
  */
@@ -8,14 +8,14 @@
 import type { Clock } from "../world/clock.ts";
 import type { Address } from "../world/network.ts";
 
-/** One of the client's addresses, and what the client knows about the node there. */
+/** A configured node address and its failure state. */
 export interface KnownNode {
   readonly address: Address;
-  /** When a request to it last failed, by the client's clock. Connections that were silent since then are suspect. */
+  /** Time of the last failed request. Connections that have been idle since then may be broken. */
   failedMs: number;
 }
 
-/** One per client. */
+/** Tracks a client's preferred node. `Dispatcher` and `HttpTransport` report failures to it. */
 export class NodeSelector {
   readonly #nodes: readonly KnownNode[];
   readonly #clock: Clock;
@@ -31,12 +31,12 @@ export class NodeSelector {
     return this.#nodes.length;
   }
 
-  /** Returns all nodes in the order in which to try them. */
+  /** Returns all nodes, starting with the preferred one. */
   candidates(): KnownNode[] {
     return [...this.#nodes.slice(this.#preferred), ...this.#nodes.slice(0, this.#preferred)];
   }
 
-  /** The node is unreachable, silent or unavailable. Many requests may report this: the preference moves only once. */
+  /** Records that a node is unreachable, unresponsive or unavailable. Repeated reports cause only one failover. */
   onFailure(node: KnownNode): void {
     node.failedMs = this.#clock.nowMs();
     if (node === this.#nodes[this.#preferred]) this.#preferred = (this.#preferred + 1) % this.count;

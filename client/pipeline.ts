@@ -1,5 +1,5 @@
 /**
- * One connection to a node, and the requests in flight on it. Deadlines and other addresses belong to `dispatcher.ts`.
+ * A pipelined text protocol connection to one node. `dispatcher.ts` handles deadlines and failover.
  *
  * @module
  */
@@ -16,48 +16,48 @@ import {
   type Response,
 } from "./wire/mod.ts";
 
-/** Size of a write's buffer. Further requests wait for the next write. */
+/** Size limit of the write buffer. Further requests wait for the next write. */
 const WRITE_BYTES_MAX = 256 * 1024;
 
-/** A request whose caller is waiting. */
+/** A request that is queued or in flight. */
 export interface PendingRequest {
   readonly command: Command;
   readonly topic: string;
   /** Deadline on the client's clock. */
   readonly deadlineMs: number;
-  /** The caller has a result or an error. A later answer is ignored. */
+  /** Whether the caller has received a result or an error. A later response is ignored. */
   settled: boolean;
-  /** The last `unavailable` answer; `null`: there was none. */
+  /** Message of the last `unavailable` response, or `null` if there was none. */
   refusal: string | null;
-  /** Number of nodes that answered `unavailable`. */
+  /** Number of nodes that responded `unavailable`. */
   refusals: number;
-  /** Packs the request. Called each time that the request is sent. */
+  /** Encodes the request. Called for each attempt. */
   write(writer: RequestWriter): void;
-  /** Handles the answer. Throws {@link ProtocolError} if it can't be an answer to this command. */
+  /** Handles the response. Throws {@link ProtocolError} if it is not a valid response to this command. */
   answer(response: Response): void;
   fail(error: Error): void;
 }
 
 /** Callbacks of a pipeline. */
 export interface PipelineEvents {
-  /** Called before a request gets its answer. Returns true if the request will be sent to another node instead. */
+  /** Called before a response is delivered. Returns true if the request will be retried on another node instead. */
   maybeRetryElsewhere(request: PendingRequest, response: Response): boolean;
-  /** A request was answered. */
+  /** Called when a request receives its response. */
   onResponded(): void;
-  /** Bytes were received, so the node is alive. */
+  /** Called when bytes arrive, which shows that the node is alive. */
   onReceived(): void;
-  /** Answers came, or a write has finished: there may be room for more requests. */
+  /** Called after responses arrive or a write completes, when there may be capacity for more requests. */
   onCapacity(): void;
   /**
-   * The connection has ended. `unanswered` are the requests that were sent, at least in part, in this order. `isRestUndone`:
-   * the node announced that it would close the connection, so these requests had no effect.
+   * Called when the connection closes. The second argument lists, in order, the requests that were at least partly sent
+   * but got no response. If the third is true, the node announced the close, so those requests had no effect.
    */
   onEnd(reason: Error, unanswered: PendingRequest[], isRestUndone: boolean): void;
 }
 
-/** Sends requests in order, and passes each answer to its request. */
+/** Sends requests in order, and matches each response to its request. `Dispatcher` owns it. */
 export class Pipeline {
-  /** Requests that are sent or packed. Their answers come in the same order. */
+  /** Requests that have been sent or buffered. Responses arrive in the same order. */
   #inFlight: PendingRequest[] = [];
   #answered = 0;
   #filling = new RequestWriter();
@@ -65,7 +65,7 @@ export class Pipeline {
   #isWriting = false;
   #isEnded = false;
   #isRestUndone = false;
-  /** The node has answered a request. */
+  /** Whether the node has responded to any request on this connection. */
   hasResponse = false;
 
   readonly #connection: Connection;
@@ -83,24 +83,24 @@ export class Pipeline {
     return this.#inFlight.length - this.#answered;
   }
 
-  /** Part of the next answer has arrived. */
+  /** Whether a response has been partly received. */
   get isReceiving(): boolean {
     return this.#reader.isMidFrame;
   }
 
-  /** Whether the write buffer has room for another request. */
+  /** Whether the write buffer can accept another request. */
   get hasWriteCapacity(): boolean {
     return this.#filling.lengthBytes < WRITE_BYTES_MAX;
   }
 
-  /** Returns the requests that have no answer yet, in order. */
+  /** Returns the requests that are awaiting a response, in order. */
   unanswered(): PendingRequest[] {
     return this.#inFlight.slice(this.#answered);
   }
 
-  /** Packs a request. `flush()` sends it. */
+  /** Buffers a request. `flush()` sends it. */
   add(request: PendingRequest): void {
-    assertLocal(!this.#isEnded, "nothing is sent on an ended pipeline");
+    assertLocal(!this.#isEnded, "the pipeline must be open");
     this.#inFlight.push(request);
     request.write(this.#filling);
   }
@@ -109,7 +109,7 @@ export class Pipeline {
     if (!this.#isWriting && this.#filling.lengthBytes > 0) this.#send();
   }
 
-  /** Closes the connection, and calls `onEnd` with `reason`. Further calls do nothing. */
+  /** Closes the connection, and calls `onEnd` with `reason`. Subsequent calls have no effect. */
   end(reason: Error): void {
     if (this.#isEnded) return;
     this.#isEnded = true;
@@ -169,7 +169,7 @@ export class Pipeline {
     }
     if (status === "impossible") {
       throw new ProtocolError(
-        `The answer would have ${this.#reader.announcedBytes} bytes, which is too long: ` +
+        `The announced response size of ${this.#reader.announcedBytes} bytes exceeds the limit: ` +
           `is this a Walrus client port?`,
       );
     }
@@ -183,21 +183,21 @@ export class Pipeline {
       request.answer(response);
     } catch (error) {
       request.fail(error as Error);
-      throw error; // The answers no longer match the requests, so the connection must end.
+      throw error; // Responses are out of sync with requests, so close the connection.
     }
   }
 
   #closedError(): Error {
-    const when = this.#reader.isMidFrame ? " in the middle of an answer" : "";
+    const when = this.#reader.isMidFrame ? " in the middle of a response" : "";
     return new ProtocolError(`The node closed the connection${when}.`);
   }
 }
 
-/** Answered requests stay at the front of the list until there are so many. Then they are removed together. */
+/** Completed requests are removed from the front of the list in batches of this size. */
 const COMPACT_AT_COMPLETED = 1024;
 
 function unsolicitedError(response: Response): Error {
-  // A node that has too many connections sends an error before it closes this one.
+  // A node at its connection limit sends an error before it closes the connection.
   if (response.kind === "error") return new ServerError(response.message);
-  return new ProtocolError("The node sent an answer without a request.");
+  return new ProtocolError("The node sent an unsolicited response.");
 }

@@ -1,26 +1,26 @@
 /**
- * Decides how many jobs a worker takes ahead of its handlers: as many as they finish in a tenth of a second. So fast
- * handlers get large batches, and slow ones leave the jobs to other workers.
+ * Sizes a worker's prefetch to the number of jobs that its handlers complete in 100 ms. Fast handlers get large
+ * batches, and slow handlers leave jobs for other workers.
  *
  * @module
  */
 
-/** A batch has work for this time, milliseconds. */
+/** Target processing time of one batch. */
 const BATCH_WORK_MS = 100;
 /**
- * The prefetch is at most this many times the jobs that were measured. So it grows with each batch, as in TCP's slow
- * start.
+ * Maximum ratio of the prefetch count to the number of measured jobs. The prefetch therefore grows with each batch, as
+ * in TCP slow start.
  */
 const GROWTH = 4;
-/** Weight of the latest job in the moving average of the handlers' time. */
+/** Weight of the latest job in the moving average of the processing time. */
 const LATEST_WEIGHT = 1 / 8;
 
-/** One per worker. Pure. */
+/** Estimates the prefetch count for one `QueueWorker`. It performs no I/O. */
 export class Prefetch {
   readonly #concurrency: number;
   readonly #countMax: number;
   #averageMs = 0;
-  /** Number of jobs that the average is based on. */
+  /** Number of jobs in the average. */
   #samples = 0;
 
   constructor({ concurrency, countMax }: { concurrency: number; countMax: number }) {
@@ -28,19 +28,19 @@ export class Prefetch {
     this.#countMax = countMax;
   }
 
-  /** Number of jobs to take beyond those that idle handlers begin at once. */
+  /** Number of jobs to acquire in addition to those for idle handlers. */
   get count(): number {
     const bySpeed = Math.floor(this.#concurrency * BATCH_WORK_MS / this.#averageMs);
     return this.#samples === 0 ? 0 : Math.min(bySpeed, GROWTH * this.#samples, this.#countMax);
   }
 
-  /** A handler has ended after this time. */
+  /** Records the processing time of a job. */
   onHandled(durationMs: number): void {
     const weight = Math.max(LATEST_WEIGHT, 1 / ++this.#samples);
     this.#averageMs += weight * (durationMs - this.#averageMs);
   }
 
-  /** Prefetched jobs have waited too long: the handlers have become slower. */
+  /** Discards the estimate. Called when prefetched jobs waited too long because the handlers slowed down. */
   reset(): void {
     this.#samples = 0;
   }

@@ -1,6 +1,6 @@
 /**
- * An idempotent producer over HTTP. It works as Kafka's producers do: it chooses partitions, collects messages while a
- * batch is in flight, and gives each batch a sequence number. So it can repeat a batch whose response was lost.
+ * An idempotent producer over HTTP. Like a Kafka producer, it selects partitions, accumulates messages while a batch is
+ * in flight, and assigns sequence numbers. It can therefore safely retry a batch whose response was lost.
  *
  * @module
  */
@@ -19,21 +19,21 @@ import { encodeBatch, recordsBytesMax } from "./record_batch.ts";
 import { retry } from "./retry.ts";
 import { partitionOfKey } from "./wire/key_partition.ts";
 
-/** Calls share a batch up to this size, bytes. */
+/** Maximum size of a batch that combines several calls. */
 const BATCH_BYTES_MAX = 512 * 1024;
-/** Messages without a key go to the next partition after this many bytes (KIP-794). */
+/** Keyless messages switch to the next partition after this many bytes (KIP-794). */
 const STICKY_BYTES = 16 * 1024;
-/** Maximum age of a topic's partition count, milliseconds. */
+/** Maximum age of a cached partition count. */
 const METADATA_AGE_MS_MAX = 5000;
-/** An idle producer forgets its partitions above this number. */
+/** An idle producer discards its partition state if it tracks more partitions than this. */
 const IDLE_PARTITIONS_MAX = 10_000;
 const SEQUENCES = 2 ** 31;
-/** The next epoch is reserved for the server. */
+/** Highest epoch that a client may use. The next one is reserved for the server. */
 const EPOCH_MAX = 32_766;
-/** Refusals that may be caused by one call of a batch, or by their sum. */
+/** Errors that a single call or the total batch size can cause. The batch is then split and retried. */
 const CODES_TO_SPLIT: readonly (string | null)[] = ["invalidRequest", "refused", "tooLarge"];
 
-/** What a producer needs from its client. See `ClientOptions`. */
+/** Dependencies of a {@link Producer}. See `ClientOptions`. */
 export interface ProducerParts {
   readonly transport: Pick<HttpTransport, "send">;
   readonly clock: Clock;
@@ -44,11 +44,11 @@ export interface ProducerParts {
 
 interface TopicMetadata {
   readonly response: Promise<{ producerId: string; partitionCount: number }>;
-  /** ⛔ Infinite while the request is in flight. Calls that wait for a second one could overtake those of the first. */
+  /** ⛔ Infinite while the request is in flight. Otherwise calls waiting on a second request could be reordered. */
   expiresMs: number;
 }
 
-/** One call of `produce`, which waits for the offset of its first message. */
+/** A pending `produce` call. It resolves to the offset of its first message. */
 interface Call {
   readonly records: readonly NewRecord[];
   readonly lengthBytes: number;
@@ -56,7 +56,7 @@ interface Call {
   readonly reject: (error: unknown) => void;
 }
 
-/** Owns the sequence numbers of a client. `WalrusClient.produce` calls it. */
+/** Owns a client's producer ids and sequence numbers. `WalrusClient.produce` calls it. */
 export class Producer {
   readonly #parts: ProducerParts;
   readonly #topics: Map<string, TopicMetadata> = new Map();
@@ -76,9 +76,9 @@ export class Producer {
     const records = messages.map((message) => recordOf(message, nowMs));
     const lengthBytes = recordsBytesMax(records);
     if (records.length === 0 || lengthBytes > maxFrameBytes) {
-      const limit = `a batch has at least one message, and the limit is ${maxFrameBytes} bytes`;
+      const limit = `a batch needs at least one message, and the limit is ${maxFrameBytes} bytes`;
       throw new InvalidRequestError(
-        `${records.length} messages of ${lengthBytes} bytes: ${limit}.`,
+        `Invalid batch of ${records.length} messages and ${lengthBytes} bytes: ${limit}.`,
       );
     }
     if (this.#calls >= maxWaiting) throw new TooManyRequestsError(maxWaiting);
@@ -103,12 +103,12 @@ export class Producer {
     }
   }
 
-  /** The next call asks for the topic's partition count again. */
+  /** Invalidates the cached partition count of a topic. */
   expire(topic: string): void {
     if (this.#topics.get(topic)?.expiresMs !== Infinity) this.#topics.delete(topic);
   }
 
-  /** Resolves when all calls have ended. Call it once. */
+  /** Resolves when all pending calls have completed. Call it only once. */
   async close(): Promise<void> {
     if (this.#calls > 0) await new Promise<void>((resolve) => this.#onIdle = resolve);
   }
@@ -116,7 +116,7 @@ export class Producer {
   #becomeIdle(): void {
     this.#onIdle();
     if (this.#partitions.size <= IDLE_PARTITIONS_MAX) return;
-    // ⛔ Both. Sequence numbers may begin at 0 again only with new producer ids.
+    // ⛔ Clear both maps. Sequence numbers may restart at 0 only with new producer ids.
     this.#partitions.clear();
     this.#topics.clear();
   }
@@ -145,12 +145,12 @@ export class Producer {
     for (const { fields: [key] } of records) {
       const own: number | null = key ? partitionOfKey(key, partitionCount) : chosen;
       if (own !== (chosen ??= own)) {
-        const text = `The keys belong to partitions ${chosen} and ${own}: produce them separately.`;
+        const text = `The keys map to partitions ${chosen} and ${own}: produce them separately.`;
         throw new InvalidRequestError(text);
       }
     }
     if (chosen !== null) return chosen;
-    // The id is random, so that short-lived clients don't all begin with partition 0.
+    // Seed with the random producer id, so that short-lived clients don't all start with partition 0.
     this.#keylessBytes ||= STICKY_BYTES * Number(producerId.slice(-6));
     const turn = Math.floor(this.#keylessBytes / STICKY_BYTES);
     this.#keylessBytes += Math.min(lengthBytes, STICKY_BYTES);
@@ -158,7 +158,7 @@ export class Producer {
   }
 }
 
-/** Sends the calls for one partition in their order. One batch is in flight at a time. */
+/** Sends the calls for one partition in order, with one batch in flight at a time. */
 class PartitionProducer {
   readonly #parts: ProducerParts;
   readonly #path: `/${string}`;
@@ -174,7 +174,7 @@ class PartitionProducer {
 
   add(call: Call): void {
     this.#waiting.push(call);
-    // In a microtask, so that the calls of one turn share a batch.
+    // Defer to a microtask, so that calls from the same event loop turn share a batch.
     if (!this.#isSending) queueMicrotask(() => this.#sendAll());
     this.#isSending = true;
   }
@@ -186,7 +186,7 @@ class PartitionProducer {
       const over = waiting.findIndex(({ lengthBytes }) => (bytes += lengthBytes) > BATCH_BYTES_MAX);
       const calls = waiting.splice(0, over < 0 ? waiting.length : Math.max(over, 1));
       await this.#send(calls).catch((cause) => {
-        // Each later batch would wait for the whole time limit again.
+        // Fail the queued calls too. Otherwise each later batch would wait for a full timeout.
         const error = new UnavailableError(`not sent after an earlier failure: ${cause.message}`);
         for (const { reject } of [...calls, ...waiting.splice(0)]) reject(error);
       });
@@ -194,7 +194,7 @@ class PartitionProducer {
     this.#isSending = false;
   }
 
-  /** Settles the calls. @throws if the partition is unavailable. Then some calls may be unsettled, and were not sent. */
+  /** Sends a batch and settles its calls. @throws if the partition is unavailable. Unsettled calls were not sent. */
   async #send(calls: readonly Call[]): Promise<void> {
     const records = calls.flatMap(({ records }) => records), next = this.#next;
     const body = encodeBatch(records, next);
@@ -221,8 +221,8 @@ class PartitionProducer {
   }
 
   /**
-   * ⛔ After each failure (KIP-360). The batch may be stored all the same. With its sequence number, the next batch would
-   * be taken for a repetition: acknowledged, and not stored.
+   * ⛔ Bump the epoch after every failure (KIP-360). The failed batch may still have been written. If the next batch
+   * reused its sequence number, the leader would acknowledge it as a duplicate without writing it.
    */
   #bumpEpoch(): void {
     const next = this.#next;

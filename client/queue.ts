@@ -1,8 +1,8 @@
 /**
- * A queue, as a program sees it: a loop over jobs, or a handler for each of them (spec/QUEUES.md).
+ * The queue API: an async iterator over jobs, or a handler that is called for each job (spec/QUEUES.md).
  *
- * Each loop runs one `QueueWorker`. That takes jobs in batches, which `Prefetch` sizes. `LeaseRenewer` extends their
- * leases, and `Acknowledger` sends their results. All requests go through the client's `HttpTransport`.
+ * Each loop runs one `QueueWorker`, which acquires jobs in batches sized by `Prefetch`. `LeaseRenewer` renews their
+ * leases, and `Acknowledger` sends their results. All requests use the client's `HttpTransport`.
  *
  * @module
  */
@@ -24,28 +24,28 @@ import { QueueWorker } from "./queue_worker.ts";
 import type { RunningWorkers } from "./running_workers.ts";
 
 const CONCURRENCY_MAX = 10_000;
-/** The runtime ends a longer timer at once. */
+/** Maximum timer delay. The runtime fires longer timers immediately. */
 const DRAIN_MS_MAX = 2 ** 31 - 1;
-const LEFT_LOOP = "its worker has left the loop, by an error or by break before accept()";
+const LEFT_LOOP = "the worker exited its loop, by an error or by break before accept()";
 
-/** What a queue needs from its client. */
+/** Dependencies of a {@link Queue}. */
 export interface QueueParts {
   readonly transport: HttpTransport;
-  /** Sends an operator's request. Unlike the transport, it refuses after the client is closed. */
+  /** Sends an administrative request. Unlike the transport, it rejects after the client is closed. */
   readonly http: <T>(request: HttpRequest, body?: unknown) => Promise<T>;
   readonly workers: RunningWorkers;
   readonly clock: Clock;
-  /** The client's time limit of a request, milliseconds. */
+  /** The client's request timeout. */
   readonly timeoutMs: number;
 }
 
 /**
- * The jobs of a queue, one at a time. A job is accepted when the loop goes on to the next one. Its lease is extended
- * for as long as the work takes. Jobs are taken and acknowledged in batches if the work is fast. A job may come
- * twice, for example after its worker has died.
+ * Iterates over the jobs of a queue. A job is accepted when the loop requests the next one, and its lease is renewed
+ * until then. If processing is fast, jobs are acquired and acknowledged in batches. Delivery is at least once: a job is
+ * redelivered if, for example, its worker crashes.
  *
- * A loop can't tell `break` from an error, so both release the current job as failed. Call `job.accept()` before
- * `break`.
+ * An iterator can't distinguish `break` from an exception, so both release the current job as failed. Call
+ * `job.accept()` before `break`.
  */
 export class Queue implements AsyncIterable<Job> {
   readonly #topic: string;
@@ -64,15 +64,15 @@ export class Queue implements AsyncIterable<Job> {
     this.#requests = new QueueRequests(parts.transport, options);
   }
 
-  /** What became of the jobs of all loops of this object, so far. It is complete when they have ended. */
+  /** Job outcomes so far, across all loops on this object. The counts are final once the loops have ended. */
   get report(): WorkerReport {
     return { ...this.#total };
   }
 
   /**
-   * Waits while no node can be reached. Ends after a graceful stop, when all results are final.
+   * Yields jobs, and keeps retrying while no node is reachable. Ends after a graceful stop, when all results are final.
    *
-   * @throws {ServerError} if a node refuses the worker, for example because the topic is unknown.
+   * @throws {ServerError} if a node rejects the worker's requests, for example because the topic doesn't exist.
    */
   async *[Symbol.asyncIterator](): AsyncGenerator<Job, void, undefined> {
     const worker = this.#startWorker(1);
@@ -92,11 +92,11 @@ export class Queue implements AsyncIterable<Job> {
   }
 
   /**
-   * Calls `handle` for each job, for `concurrency` of them at a time. If it throws, the job is released with the
-   * error as its reason, and the work goes on.
+   * Calls `handle` for each job, with up to `concurrency` calls at a time. If it throws, the job is released with the
+   * error as the reason, and processing continues.
    *
-   * @returns What became of the jobs, after a graceful stop by `signal` or `client.close()`.
-   * @throws {ServerError} if a node refuses the worker. It stops gracefully first.
+   * @returns The job outcomes, after a graceful stop by `signal` or `client.close()`.
+   * @throws {ServerError} if a node rejects the worker's requests. The worker stops gracefully first.
    */
   async each(
     handle: (job: Job) => unknown,
@@ -120,7 +120,7 @@ export class Queue implements AsyncIterable<Job> {
   }
 
   /**
-   * Drops all waiting and delayed jobs, and returns their number. Workers keep the jobs that they have.
+   * Discards all available and delayed jobs, and returns their count. In-flight jobs are not affected.
    *
    * @throws {ServerError} if the queue doesn't exist, or a partition is unavailable.
    */
@@ -129,9 +129,10 @@ export class Queue implements AsyncIterable<Job> {
   }
 
   /**
-   * Moves the queue. Earlier jobs count as finished, all later messages are new jobs, and all leases end.
+   * Resets the queue's offset. Earlier messages count as acknowledged, later ones become available, and all leases are
+   * revoked.
    *
-   * @throws {ServerError} like {@link purge}, or if an offset is out of range.
+   * @throws {ServerError} as for {@link purge}, or if an offset is out of range.
    */
   async seek(to: SeekPosition, options: SeekOptions = {}): Promise<SeekChange[]> {
     const position = to instanceof Date
@@ -145,9 +146,9 @@ export class Queue implements AsyncIterable<Job> {
   }
 
   /**
-   * Iterates over the dead letters that were not sent back, the oldest first.
+   * Iterates over the dead letters that have not been redriven, oldest first.
    *
-   * @throws {ServerError} like {@link purge}.
+   * @throws {ServerError} as for {@link purge}.
    */
   async *deadLetters(): AsyncGenerator<DeadLetter, void, undefined> {
     for (let from: number | null = 0; from !== null;) {
@@ -160,18 +161,18 @@ export class Queue implements AsyncIterable<Job> {
   }
 
   /**
-   * Redrives one dead letter: its job waits again, with all its attempts.
+   * Redrives one dead letter. Its job becomes available again, with its delivery count reset.
    *
-   * @throws {ServerError} if the queue has no such letter, or it was sent back already.
+   * @throws {ServerError} if the dead letter doesn't exist, or has already been redriven.
    */
   async redriveMessages({ deadLetterOffset }: Pick<DeadLetter, "deadLetterOffset">): Promise<void> {
     await this.#parts.http(`POST ${this.#requests.path}/dead-letters/${deadLetterOffset}/redrive`);
   }
 
   /**
-   * Redrives as many dead letters as the queue has room for.
+   * Redrives as many dead letters as the queue has capacity for.
    *
-   * @throws {ServerError} like {@link purge}.
+   * @throws {ServerError} as for {@link purge}.
    */
   redriveAll(): Promise<RedriveResult> {
     return this.#parts.http(`POST ${this.#requests.path}/redrive`);
@@ -192,12 +193,12 @@ export class Queue implements AsyncIterable<Job> {
   }
 }
 
-/** A handler can throw anything, also an object that has no text. */
+/** Converts a thrown value to a string. A handler can throw anything, including objects without `toString`. */
 function reasonOf(thrown: unknown): string {
   try {
     return String(thrown);
   } catch {
-    return "the handler threw an object without a text";
+    return "the handler threw a value that can't be converted to a string";
   }
 }
 
@@ -208,6 +209,6 @@ function mustBeWithin(
 ): void {
   if (Number.isInteger(value) && value >= min && value <= max) return;
   throw new InvalidRequestError(
-    `${name} is ${value}: it must be a whole number from ${min} to ${max}.`,
+    `Invalid ${name} ${value}: expected an integer from ${min} to ${max}.`,
   );
 }

@@ -1,52 +1,51 @@
 /**
- * Options and report of a queue's workers.
+ * Options and outcome counters of queue workers.
  *
  * @module
  */
 
-/** How a worker takes jobs. */
+/** Options of a queue worker. */
 export interface QueueOptions {
   /**
-   * Stops the worker gracefully, as `client.close()` does. It takes no more jobs, gives back those that it has not
-   * begun, and waits for its handlers and for the confirmation of their results.
+   * Stops the worker gracefully, as `client.close()` does. The worker stops acquiring jobs, returns unstarted jobs, and
+   * waits for its handlers and for the confirmation of their results.
    */
   readonly signal?: AbortSignal;
-  /** If the worker dies, others get its jobs after this time, milliseconds. Default: the queue's `share.record.lock.duration.ms`. */
+  /** Time until a crashed worker's jobs are redelivered. Default: the queue's `share.record.lock.duration.ms`. */
   readonly leaseMs?: number;
-  /** What reports call this worker. Default: its address. */
+  /** Name of this worker in queue reports. Default: its address. */
   readonly worker?: string;
-  /** Maximum number of jobs that are taken ahead of the handlers, 0 to 1,000. Default: 250. Slow handlers get fewer. */
+  /** Maximum number of jobs to prefetch, from 0 to 1,000. Default: 250. Slow handlers prefetch fewer. */
   readonly prefetchMax?: number;
   /**
-   * Maximum time that `client.close()` waits for this worker, milliseconds. Default: 30,000. A handler that takes
+   * Maximum time that `client.close()` waits for this worker, in milliseconds. Default: 30,000. A handler that runs
    * longer keeps its lease, and its result is still sent.
    */
   readonly drainMs?: number;
   /**
-   * Gets the errors that don't end the worker: a `JobError` for jobs that failed or whose results may not count, and
-   * the first error of each period in which no node serves the queue. If it throws, the worker stops with that error.
-   * Default: a warning on the console.
+   * Receives non-fatal errors: a `JobError` for failed jobs and for lost or unconfirmed results, and the first error of
+   * each outage. If it throws, the worker stops with that error. Default: logs a warning to the console.
    */
   readonly onError?: (error: Error) => void;
 }
 
-/** What became of the jobs that were taken. After a stop, each of them is in exactly one of these numbers. */
+/** Outcome counts of acquired jobs. After the worker stops, each job is in exactly one counter. */
 export interface WorkerReport {
-  /** Finished. */
+  /** Processed successfully. */
   accepted: number;
-  /** Failed. The attempt counts. */
+  /** Failed, and counted as a delivery attempt. */
   released: number;
-  /** Sent to the dead letters. */
+  /** Dead-lettered. */
   rejected: number;
-  /** Given back before they were begun. No attempt counts. */
+  /** Returned unstarted, without counting a delivery attempt. */
   returned: number;
-  /** The lease was lost, so the result doesn't count. Another worker may do the job again. */
+  /** The lease was lost, so the result was discarded. Another worker may process the job again. */
   lost: number;
-  /** No node confirmed the result in time. It may count or not. */
+  /** No node confirmed the result in time. It may or may not have been recorded. */
   unconfirmed: number;
 }
 
-/** Returns a report without jobs. */
+/** Returns a report with all counters at zero. */
 export function emptyReport(): WorkerReport {
   return { accepted: 0, released: 0, rejected: 0, returned: 0, lost: 0, unconfirmed: 0 };
 }

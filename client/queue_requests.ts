@@ -1,5 +1,5 @@
 /**
- * The HTTP requests of a queue's workers.
+ * The HTTP requests of queue workers.
  *
  * @module
  */
@@ -10,29 +10,29 @@ import type { QueueOptions } from "./queue_options.ts";
 
 /** Maximum number of jobs or receipts in one request. */
 export const REQUEST_JOBS_MAX = 1000;
-/** Backoff after a request that no node has served, milliseconds. */
+/** Backoff after a request that no node served. */
 export const RETRY_MS = 250;
-/** How long a `take` waits for jobs, milliseconds. A stop waits for its response, so this is short. */
+/** Long-poll time of a `take` request. It is short because a stopping worker waits for the response. */
 const TAKE_WAIT_MS = 2000;
 
-/** The response of `take`. */
+/** The response to a `take` request. */
 export interface TakeResponse {
   jobs: JobJson[];
   leaseMs: number;
   attemptsMax: number;
-  /** The only job is a retry whose previous lease expired. */
+  /** Whether the response contains a single job whose previous lease expired. */
   afterExpiry: boolean;
 }
 
-/** The result for one receipt. Codes other than `done` and `leaseLost` are worth a retry. */
+/** The result for one receipt. Codes other than `done` and `leaseLost` are retriable. */
 export interface ReceiptResult {
   code: string;
   detail?: string;
 }
 
-/** One per queue. */
+/** Builds and sends the requests for one queue. All workers of a `Queue` share it. */
 export class QueueRequests {
-  /** The queue's resource. */
+  /** URL path of the queue. */
   readonly path: `/${string}`;
   readonly #transport: HttpTransport;
   readonly #query: string;
@@ -49,12 +49,12 @@ export class QueueRequests {
     this.#query = `${query}`;
   }
 
-  /** ⛔ It has no signal. A node may have sent jobs already, and each would lose an attempt if nobody read them. */
+  /** Acquires jobs. ⛔ It can't be cancelled, because jobs in an unread response would each lose a delivery attempt. */
   take(count: number): Promise<TakeResponse> {
     return this.#transport.send(`POST ${this.path}/take?count=${count}&${this.#query}`);
   }
 
-  /** Acknowledges or extends jobs. Idempotent. Returns a result for each job, in order. */
+  /** Acknowledges jobs or renews their leases. Idempotent. Returns one result per job, in order. */
   async update(
     jobs: readonly TakenJob[],
     { action, fields, ...limit }: {

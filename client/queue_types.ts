@@ -1,53 +1,53 @@
 /**
- * The arguments and results of a queue's operations: purge, seek and redrive.
+ * Arguments and results of the administrative queue operations: purge, seek and redrive.
  *
  * @module
  */
 
-/** Where a queue continues. A `Date` means the first message of that time or later. An offset needs one partition. */
+/** The target of a seek. A `Date` selects the first message at or after that time. An offset needs a partition. */
 export type SeekPosition = "earliest" | "latest" | Date | number;
 
 /** Options of `queue.seek()`. */
 export interface SeekOptions {
   /** Default: all partitions. */
   readonly partition?: number;
-  /** Only return what would change. Default: false. */
+  /** Returns the new offsets without applying them. Default: false. */
   readonly dryRun?: boolean;
 }
 
-/** What a seek does in one partition. */
+/** The effect of a seek on one partition. */
 export interface SeekChange {
   readonly partition: number;
-  /** The first unfinished offset before the seek. */
+  /** The first unacknowledged offset before the seek. */
   readonly from: number;
-  /** The offset of the next job. */
+  /** The offset of the next job after the seek. */
   readonly to: number;
 }
 
-/** A dead letter that was not sent back. */
+/** A dead letter that has not been redriven. */
 export interface DeadLetter {
-  /** Its offset in the dead-letter topic, for `queue.redriveMessages()`. */
+  /** Offset in the dead-letter topic. It identifies the dead letter for a redrive. */
   readonly deadLetterOffset: number;
-  /** The partition of its job. */
+  /** Partition of the original message. */
   readonly partition: number;
-  /** The offset of its job. */
+  /** Offset of the original message. */
   readonly offset: number;
-  /** Attempts that its job had. */
+  /** Number of delivery attempts. */
   readonly attempts: number;
-  /** Why its job has died. */
+  /** The reason why the message was dead-lettered. */
   readonly reason: string;
-  /** When it was written, in ISO 8601. */
+  /** Time at which the dead letter was written, in ISO 8601. */
   readonly time: string | null;
-  /** The beginning of its value; `null` also without the right to read the dead-letter topic. */
+  /** The start of the value. `null` if it has none, or if the user isn't authorized to read the dead-letter topic. */
   readonly preview: string | null;
 }
 
 /** The result of `queue.redriveAll()`. */
 export interface RedriveResult {
-  /** Their jobs wait again. */
+  /** Number of messages that are available again. */
   readonly sent: number;
-  /** Neither the topic nor a letter has their messages any more. */
+  /** Number of messages that no longer exist in either the topic or the dead-letter topic. */
   readonly deleted: number;
-  /** They need another call, when workers have made room. */
+  /** Number of remaining dead letters. Call again after workers have reduced the backlog. */
   readonly left: number;
 }

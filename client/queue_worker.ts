@@ -1,5 +1,5 @@
 /**
- * One worker: it takes jobs in batches, and hands them to its handlers one by one.
+ * A queue worker. It acquires jobs in batches, and passes them to its handlers one at a time.
  *
  * ```text
  *        take              next()             finish()
@@ -7,9 +7,9 @@
  *                    └── stop, or held too long: "not begun" ──┘
  * ```
  *
- * A crash of the process costs each job that it holds an attempt. So a last attempt gets special care: it is never
- * prefetched, and its handler gets no other job until its result is confirmed. If it is a retry, it also waits for the jobs
- * that have just begun, and no other retry begins beside it: each of those may crash the process.
+ * A process crash costs every acquired job a delivery attempt, so final attempts are protected. A final attempt is
+ * never prefetched, and its handler gets no other job until the result is confirmed. If it is also a retry, it waits
+ * for recently started jobs, and no other retry starts while it runs, because any of those could crash the process.
  *
  * @module
  */
@@ -32,42 +32,42 @@ import {
 
 const PREFETCH_MAX_DEFAULT = 250;
 const DRAIN_MS_DEFAULT = 30_000;
-/** Prefetched jobs go back after this time, or after a third of their lease, milliseconds. */
+/** Unstarted prefetched jobs are returned after this time, or after a third of their lease if that is shorter. */
 const HOLD_MS_MAX = 1000;
-/** Number of unconfirmed results at which the worker stops taking jobs. */
+/** Number of unconfirmed results at which the worker stops acquiring jobs. */
 const UNSETTLED_MAX = 1000;
 /**
- * Maximum time for which a last retry keeps the other handlers from new jobs, milliseconds. A job that has run for this
- * time is no longer suspected of crashes.
+ * Maximum time for which a final retry blocks new jobs for other handlers. A job that has run this long is no longer
+ * suspected of causing crashes.
  */
 const ALONE_MS_MAX = 10_000;
 /**
- * The same if the job's previous lease expired. Then crashes may have used up its attempts, and it may be a good job. It has a
- * limit, too: a handler that hangs must not stop the whole worker.
+ * The corresponding limit if the job's previous lease expired. Crashes caused by other jobs may have used up its
+ * attempts. The limit is still finite, so that a hung handler doesn't block the entire worker.
  */
 const ALONE_AFTER_EXPIRY_MS_MAX = 900_000;
 
-/** What a {@link QueueWorker} needs from its queue. */
+/** Dependencies of a {@link QueueWorker}. */
 export interface QueueWorkerParts {
   readonly topic: string;
   readonly requests: QueueRequests;
   readonly clock: Clock;
-  /** The client's time limit of a request, milliseconds. */
+  /** The client's request timeout. */
   readonly timeoutMs: number;
   readonly concurrency: number;
-  /** The queue's report, which the worker adds to. */
+  /** The queue's cumulative report, which this worker updates. */
   readonly total: WorkerReport;
 }
 
-/** A job that a handler has. */
+/** A job that a handler is processing. */
 export interface RunningJob {
   readonly taken: TakenJob;
   readonly begunMs: number;
 }
 
-/** Owned by one loop of a `Queue`. */
+/** Owns the acquired jobs of one `Queue` loop, and assigns them to handlers. */
 export class QueueWorker {
-  /** Resolves after a stop, when no request is in flight, no handler runs, and all results are final. */
+  /** Resolves after a stop, when no request is in flight, no handler is running, and all results are final. */
   readonly drained: Promise<void>;
   readonly #parts: QueueWorkerParts;
   readonly #options: QueueOptions;
@@ -75,14 +75,14 @@ export class QueueWorker {
   readonly #prefetch: Prefetch;
   readonly #acknowledger: Acknowledger;
   readonly #leases: LeaseRenewer;
-  /** Jobs that no handler has begun. The next one is the last. */
+  /** Unstarted jobs in reverse order, so that `pop()` returns the next one. */
   #prefetched: TakenJob[] = [];
   #hold: { timer: Timer; untilMs: number } | null = null;
   readonly #running: Set<RunningJob> = new Set();
-  /** Handlers that wait for a job. */
+  /** Handlers that are waiting for a job. */
   readonly #idle: ((job: RunningJob | null) => void)[] = [];
   #isTaking = false;
-  /** While it runs, no `take` is sent: a backoff, or a wait for jobs. It ends with the last of these. */
+  /** Suspends `take` requests until the timer fires, or until the last of `jobs` finishes. */
   #pause: { timer: Timer; jobs: Set<RunningJob> } | null = null;
   /** The queue's `share.delivery.count.limit`, from the latest response. */
   #attemptsMax = 1;
@@ -120,7 +120,7 @@ export class QueueWorker {
     if (signal?.aborted) stop();
   }
 
-  /** Waits for a job. Returns `null` when the worker stops. Pass each job to {@link finish}. */
+  /** Waits for a job, or returns `null` when the worker stops. Pass each job to {@link finish}. */
   next(): Promise<RunningJob | null> {
     const job = new Promise<RunningJob | null>((resolve) => this.#idle.push(resolve));
     this.#advance();
@@ -128,8 +128,8 @@ export class QueueWorker {
   }
 
   /**
-   * The handler has ended. Accepts the job, or releases it after a failure, unless it has a result already. Await what
-   * this returns before the handler's next job.
+   * Completes a job after its handler returns. Accepts it, or releases it after a failure, unless it already has a
+   * result. Await the returned promise before the handler starts its next job.
    */
   finish(
     running: RunningJob,
@@ -148,18 +148,18 @@ export class QueueWorker {
       if (this.#pause?.jobs.delete(running) && this.#pause.jobs.size === 0) this.#resume();
       else this.#advance();
     };
-    // ⛔ If the next job crashed the process before this result is sent, a finished job would be dead.
+    // ⛔ Wait for the result. If the next job crashed the process first, this completed job would be dead-lettered.
     if (taken.isLastAttempt) return result.then(remove);
     remove();
   }
 
-  /** Begins the graceful stop. `signal`, `client.close()`, `break` and fatal errors all come here. */
+  /** Starts a graceful stop. Called for `signal`, `client.close()`, `break` and fatal errors. */
   stop(): void {
     this.#isStopping = true;
     this.#resume();
   }
 
-  /** Stops, and returns the report when the worker is drained. @throws the error that has stopped it. */
+  /** Stops the worker, and returns its report once it has drained. @throws the error that stopped it, if any. */
   async end(): Promise<WorkerReport> {
     this.stop();
     await this.drained;
@@ -167,7 +167,7 @@ export class QueueWorker {
     return this.#report;
   }
 
-  /** Stops, and waits for at most `drainMs`: the caller may be one of the handlers. */
+  /** Stops the worker and waits up to `drainMs`. The wait is bounded because the caller may be a handler. */
   close(): Promise<void> {
     const { drainMs = DRAIN_MS_DEFAULT } = this.#options;
     this.stop();
@@ -175,7 +175,7 @@ export class QueueWorker {
       const timer = this.#parts.clock.after(drainMs, () => {
         const jobs = [...this.#running].map(({ taken }) => taken.job);
         const what = jobs.length > 0 ? describeJobs(jobs) : "a response";
-        const message = `close() has waited ${drainMs} ms for ${what}. ` +
+        const message = `close() timed out after ${drainMs} ms waiting for ${what}. ` +
           "Raise drainMs, and don't await close() in a handler.";
         this.#notify(new JobError(message, { jobs, outcome: "running" }));
         resolve();
@@ -184,11 +184,11 @@ export class QueueWorker {
     });
   }
 
-  /** Does whatever the state allows. Called after each change. */
+  /** Advances the state machine. Called after every state change. */
   #advance(): void {
     if (this.#isStopping) return this.#drain();
     const nowMs = this.#parts.clock.nowMs();
-    // Handlers that compute without a pause keep the timer from firing.
+    // Check the deadline here too, because CPU-bound handlers can keep the timer from firing.
     if (this.#hold !== null && nowMs >= this.#hold.untilMs) this.#releaseStale();
     while (this.#idle.length > 0 && this.#prefetched.length > 0) {
       const running = { taken: this.#prefetched.pop()!, begunMs: nowMs };
@@ -198,7 +198,7 @@ export class QueueWorker {
     if (this.#prefetched.length === 0) this.#endHold();
     const isBlocked = this.#isTaking || this.#pause !== null ||
       this.#acknowledger.unsettled >= UNSETTLED_MAX;
-    // ⛔ Only for an idle handler: the response may have a last attempt, which must begin at once.
+    // ⛔ Acquire only if a handler is idle, because the response may contain a final attempt, which must start at once.
     if (this.#idle.length > 0 && !isBlocked) this.#take();
   }
 
@@ -206,7 +206,7 @@ export class QueueWorker {
     const { taken } = running;
     this.#running.add(running);
     this.#leases.add(taken);
-    // The job may have crashed its earlier workers. Or a neighbour has, which must not do it again.
+    // Isolate a final retry. Either it crashed its earlier workers, or a concurrent job did and must not do so again.
     if (taken.isLastRetry) this.#pauseFor(aloneMsOf(taken), [running]);
   }
 
@@ -222,7 +222,7 @@ export class QueueWorker {
     const ahead = this.#attemptsMax > 1 ? this.#prefetch.count : 0;
     this.#isTaking = true;
     try {
-      // Other handlers may become idle in this turn.
+      // Let other handlers become idle in this event loop turn.
       await Promise.resolve();
       const count = Math.min(this.#idle.length + ahead, REQUEST_JOBS_MAX);
       if (!this.#isStopping) this.#receive(await this.#parts.requests.take(count));
@@ -256,7 +256,7 @@ export class QueueWorker {
     this.#isOutageReported = false;
     this.#attemptsMax = attemptsMax;
     const all = jobs.map((json) => new TakenJob(json, delivery));
-    // Last attempts are left over only if the queue's `share.delivery.count.limit` has just been lowered.
+    // Excess final attempts occur only if the queue's `share.delivery.count.limit` was just lowered.
     const isLeftOver = (taken: TakenJob, at: number) =>
       at >= this.#idle.length && taken.isLastAttempt;
     this.#giveBack(all.filter(isLeftOver));
@@ -268,12 +268,12 @@ export class QueueWorker {
     this.#hold = { timer, untilMs: delivery.receivedMs + holdMs };
   }
 
-  /** ⛔ Gives back the retries that could kill a running last retry by a crash, or that a running job could kill. */
+  /** ⛔ Returns retries whose crash could fail a running final retry, and final retries that a running job could fail. */
   #separateRetries(retries: readonly TakenJob[]): void {
     if (retries.length === 0) return;
     const running = [...this.#running];
     if (running.some(({ taken }) => taken.isLastRetry)) {
-      // Without a delay the next take would get them again.
+      // Add a delay. Otherwise the next `take` request would acquire them again.
       for (const taken of retries) taken.postpone(ALONE_MS_MAX);
     } else if (retries.some(({ isLastRetry }) => isLastRetry)) {
       const aloneMs = aloneMsOf(retries[0]!), sinceMs = this.#parts.clock.nowMs() - aloneMs;

@@ -1,5 +1,5 @@
 /**
- * Kafka's record batches (format 2) without compression, as the client sends and receives them. The layout is in
+ * Encodes and decodes uncompressed Kafka record batches (magic 2) for the client. The layout is documented in
  * server/records/record_batch.ts and records.ts.
  *
  * @module
@@ -12,27 +12,27 @@ import type { Message, MessageHeader, NewRecord, OffsetRange } from "./message_t
 import { fieldBytes, putSigned, signedBytes } from "./wire/varint.ts";
 
 const HEADER_BYTES = 61;
-/** The bytes that a batch's length doesn't count. */
+/** Size of the base offset and length fields, which the batch length excludes. */
 const LENGTH_END = 12;
 const CRC_END = 21;
 const CODEC_BITS = 7;
 const APPEND_TIME_BIT = 8;
-/** Upper bound of a record's bytes without its fields: length, attributes, timestamp, offset and header count. */
+/** Maximum overhead of a record: length, attributes, timestamp delta, offset delta and header count. */
 const RECORD_HEAD_BYTES_MAX = 26;
-/** Limits for the headers of a message and of a batch, as in the nodes. ⛔ A few kilobytes can decompress to millions. */
+/** Header limits per record and per batch, as on the nodes. ⛔ A few kilobytes can decompress to millions of headers. */
 const HEADERS_MAX = 10_000;
 const BATCH_HEADERS_MAX = 1_000_000;
 const NO_HEADERS: readonly MessageHeader[] = [];
 const DECODER = new TextDecoder("utf-8", { ignoreBOM: true });
 
-/** By these a partition's leader recognizes a batch that it has stored already. */
+/** The fields that a partition leader uses to detect duplicate batches. */
 export interface BatchSequence {
   readonly producerId: bigint;
   readonly epoch: number;
   readonly sequence: number;
 }
 
-/** Upper bound of the bytes that the records take in a batch. */
+/** Returns an upper bound for the encoded size of the records. */
 export function recordsBytesMax(records: readonly NewRecord[]): number {
   return records.reduce((sum, record) => sum + RECORD_HEAD_BYTES_MAX + fieldsBytes(record), 0);
 }
@@ -41,7 +41,7 @@ function fieldsBytes({ fields }: NewRecord): number {
   return fields.reduce((sum, field) => sum + fieldBytes(field), 0);
 }
 
-/** Encodes at least one record. */
+/** Encodes a record batch. `records` must not be empty. */
 export function encodeBatch(records: readonly NewRecord[], producer: BatchSequence): Uint8Array {
   const bytes = new Uint8Array(HEADER_BYTES + recordsBytesMax(records));
   const baseMs = records[0]!.timestampMs;
@@ -60,7 +60,7 @@ export function encodeBatch(records: readonly NewRecord[], producer: BatchSequen
     maxMs = Math.max(maxMs, timestampMs);
   }
   putInt32(bytes, 8, at - LENGTH_END);
-  bytes[16] = 2; // the format
+  bytes[16] = 2; // magic
   putInt32(bytes, 23, records.length - 1);
   putInt64(bytes, 27, baseMs);
   putInt64(bytes, 35, maxMs);
@@ -73,8 +73,8 @@ export function encodeBatch(records: readonly NewRecord[], producer: BatchSequen
 }
 
 /**
- * Decodes the messages from `offset` on. Their bytes are views. Nodes don't check every record that a producer sends,
- * so a batch may be corrupt: the rest of it is reported as `unreadable`.
+ * Decodes the messages at or after `offset`. Their bytes are views of the input. Nodes don't validate every produced
+ * record, so a batch may be corrupt. The remainder of such a batch is reported as `unreadable`.
  */
 export function decodeBatches(
   bytes: Uint8Array,
@@ -115,7 +115,7 @@ class BatchDecoder {
     this.#count = getInt32(bytes, 57);
   }
 
-  /** Returns `null` at the end. @throws {RangeError} if the record is corrupt. */
+  /** Returns the next message, or `null` at the end of the batch. @throws {RangeError} if the record is corrupt. */
   next(partition: number): Message | null {
     const bytes = this.#bytes, index = this.#index++, attributes = bytes[22]!;
     if (index >= this.#count) return null;
@@ -123,7 +123,7 @@ class BatchDecoder {
     const ownMs = getInt64(bytes, 27) + this.#signed(), delta = this.#signed();
     const key = this.#field(), value = this.#field(), headers = this.#headers();
     if (this.#at !== end || attributes & CODEC_BITS) throw new RangeError("corrupt record");
-    // Only compaction leaves gaps in a batch. Elsewhere nobody may have checked the producer's deltas.
+    // Use offset deltas only in compacted batches, which have gaps. In other batches the deltas may be unvalidated.
     const offset = this.baseOffset +
       (this.baseOffset + this.#count < this.endOffset ? delta : index);
     const ms = attributes & APPEND_TIME_BIT ? getInt64(bytes, 35) : ownMs;
@@ -135,7 +135,7 @@ class BatchDecoder {
     const count = this.#signed();
     if (count === 0) return NO_HEADERS;
     if (count < 0 || count > HEADERS_MAX || (this.#headerCount += count) > BATCH_HEADERS_MAX) {
-      throw new RangeError(`a record has ${count} headers`);
+      throw new RangeError(`invalid header count ${count}`);
     }
     const headers = [];
     while (headers.length < count) {
@@ -155,6 +155,6 @@ class BatchDecoder {
       value += (byte & 127) * unit;
       if (byte < 128) return value % 2 === 0 ? value / 2 : -(value + 1) / 2;
     }
-    throw new RangeError("the batch ends inside a record");
+    throw new RangeError("truncated record");
   }
 }

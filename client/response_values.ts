@@ -1,5 +1,5 @@
 /**
- * Turns answers into values and errors.
+ * Converts text protocol responses to values and errors.
  *
  * @module
  */
@@ -18,7 +18,7 @@ import {
 } from "./errors.ts";
 import type { Command, Response } from "./wire/mod.ts";
 
-/** Returns the value of an answer, or `null` if it can't be an answer to this command. */
+/** Extracts the value from a response, or returns `null` if the response is invalid for the command. */
 export type ResponseReader<T> = (response: Response) => { value: T } | null;
 
 export function readOk(response: Response): { value: void } | null {
@@ -26,7 +26,7 @@ export function readOk(response: Response): { value: void } | null {
 }
 
 export function readMessage(response: Response): { value: Uint8Array | null } | null {
-  // Copy the message: the next read overwrites the buffer.
+  // Copy the message, because the next read overwrites the buffer.
   if (response.kind === "payload") return { value: response.payload.slice() };
   return response.kind === "empty" ? { value: null } : null;
 }
@@ -36,11 +36,11 @@ export function readJson<T>(response: Response): { value: T } | null {
   try {
     return { value: JSON.parse(response.text) as T };
   } catch (cause) {
-    throw new ProtocolError("The node's answer is not valid JSON.", { cause });
+    throw new ProtocolError("The node's response is not valid JSON.", { cause });
   }
 }
 
-/** Makes the error for an `ERR` answer. Its first words say which class it is; the rest is for people. */
+/** Creates the error for an `ERR` response. The message prefix selects the class, and the remainder is free text. */
 export function errorFrom(message: string): ServerError | OutcomeUnknownError {
   if (message.startsWith("unknown topic")) return new UnknownTopicError(message);
   if (message.startsWith("outcome unknown")) return new OutcomeUnknownError(message);
@@ -55,18 +55,18 @@ export function errorFrom(message: string): ServerError | OutcomeUnknownError {
   return new ServerError(message);
 }
 
-/** Whether the node can't serve now. Another node may be able to. */
+/** Returns whether the error means that this node is unavailable. Another node may be available. */
 export function isUnavailable(message: string): boolean {
   return message.startsWith("unavailable");
 }
 
-/** Whether the node closes the connection after this answer. Later requests on it have no effect then. */
+/** Returns whether the node closes the connection after this error. If so, later requests on it have no effect. */
 export function closesConnection(message: string): boolean {
   return message.endsWith(": closing the connection");
 }
 
 export function unexpectedResponseError(command: Command, response: Response): ProtocolError {
   return new ProtocolError(
-    `The node sent a wrong answer to ${command} (${response.kind}): is this a Walrus client port?`,
+    `Unexpected response to ${command} (${response.kind}): is this a Walrus client port?`,
   );
 }

@@ -1,5 +1,5 @@
 /**
- * Repeats idempotent requests while the cluster is unavailable.
+ * Retries idempotent requests while the cluster is unavailable.
  *
  * @module
  */
@@ -14,15 +14,15 @@ const BACKOFF: Readonly<Backoff> = new Backoff({ minMs: 50, maxMs: 2000 });
 /** Options of {@link retry}. */
 export interface RetryOptions {
   readonly clock: Clock;
-  /** No attempt begins later than this after the first failure, milliseconds. */
+  /** Maximum time from the first failure to the start of the last attempt. */
   readonly timeoutMs: number;
-  /** Ends a backoff. */
+  /** Interrupts the backoff. */
   readonly signal?: AbortSignal;
   /** Called before each backoff, with the time since the first failure. */
   readonly onRetry?: ((error: Error, failingMs: number) => void) | undefined;
 }
 
-/** Calls `send` until it succeeds, a node refuses it, or the time is up. */
+/** Calls `send` until it succeeds, fails with a non-retriable error, or times out. */
 export async function retry<T>(send: () => Promise<T>, options: RetryOptions): Promise<T> {
   const { clock, onRetry, signal, timeoutMs } = options;
   let unknown: OutcomeUnknownError | null = null, sinceMs: number | null = null;
@@ -31,11 +31,11 @@ export async function retry<T>(send: () => Promise<T>, options: RetryOptions): P
     try {
       return await send();
     } catch (error) {
-      // The node has looked for an earlier attempt before it says so.
+      // This error is definitive, because the node first checks whether an earlier attempt was committed.
       if (error instanceof PositionMovedError) throw error;
       if (error instanceof OutcomeUnknownError) unknown = error;
       const failingMs = clock.nowMs() - (sinceMs ??= clock.nowMs());
-      // ⛔ Other errors say that nothing was done, but they only know of their own attempt.
+      // ⛔ Prefer an earlier unknown outcome. Other errors guarantee only that their own attempt had no effect.
       if (!isRetriable(error) || failingMs + backoffMs > timeoutMs) throw unknown ?? error;
       onRetry?.(error as Error, failingMs);
     }

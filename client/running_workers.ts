@@ -1,17 +1,17 @@
 /**
- * The workers of one client, for its `close()`.
+ * Tracks a client's queue workers, so that `close()` can stop them.
  *
  * @module
  */
 
 import type { QueueWorker } from "./queue_worker.ts";
 
-/** One per client. */
+/** The set of running workers. `WalrusClient` owns it, and each `Queue` adds its workers. */
 export class RunningWorkers {
   readonly #workers: Set<QueueWorker> = new Set();
   #isClosed = false;
 
-  /** After {@link close}, the worker stops at once. */
+  /** Adds a worker. After {@link close}, stops the worker immediately instead. */
   add(worker: QueueWorker): void {
     if (this.#isClosed) return worker.stop();
     this.#workers.add(worker);

@@ -1,23 +1,23 @@
 /**
- * The keys that SCRAM (RFC 5802, §3) derives from a password. A node stores only these.
+ * Derives SCRAM keys from a password (RFC 5802, §3). Nodes store these keys, never the password.
  *
  * @module
  */
 
-/** A way to log in, with SASL's name for it. */
+/** The SASL name of a SCRAM mechanism. */
 export type ScramMechanism = "SCRAM-SHA-256" | "SCRAM-SHA-512";
 
-/** What a node knows of a password. */
+/** The stored SCRAM credential of a user. */
 export interface ScramKeys {
   readonly iterations: number;
   readonly salt: Uint8Array;
-  /** Checks the client's proof. */
+  /** Verifies the client's proof. */
   readonly storedKey: Uint8Array;
-  /** Proves to the client that the node knows it. */
+  /** Authenticates the node to the client. */
   readonly serverKey: Uint8Array;
 }
 
-/** How many times the password is hashed. Kafka's tools use the same number, and its clients refuse fewer. */
+/** PBKDF2 iteration count. The Kafka tools use the same value, and Kafka clients reject lower ones. */
 export const SCRAM_ITERATIONS = 4096;
 /** Length of a new salt. */
 export const SCRAM_SALT_BYTES = 16;
@@ -26,10 +26,10 @@ const HASHES = { "SCRAM-SHA-256": "SHA-256", "SCRAM-SHA-512": "SHA-512" } as con
 const HASH_BITS = { "SHA-256": 256, "SHA-512": 512 } as const;
 const ENCODER = new TextEncoder();
 
-/** All mechanisms. A user has keys for each, since a client chooses one. */
+/** All supported mechanisms. A user has keys for each, because the client chooses the mechanism. */
 export const SCRAM_MECHANISMS: readonly ScramMechanism[] = Object.keys(HASHES) as ScramMechanism[];
 
-/** Derives the keys. Takes milliseconds, on another thread. The password is UTF-8, and not normalized, as in Kafka. */
+/** Derives the keys in a few milliseconds on another thread. As in Kafka, the UTF-8 password is not normalized. */
 export async function scramKeys(
   mechanism: ScramMechanism,
   password: Uint8Array,
@@ -56,7 +56,7 @@ export async function scramKeys(
   };
 }
 
-/** Derives the keys of a new password for all mechanisms. `randomBytes` makes the salts. */
+/** Derives the keys of a new password for all mechanisms. `randomBytes` generates the salts. */
 export async function newScramKeys(
   password: string,
   randomBytes: (count: number) => Uint8Array,

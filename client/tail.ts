@@ -1,6 +1,6 @@
 /**
- * Follows the partitions of a topic. Each partition has one fetch in flight, which waits at the node for new messages.
- * The next fetch runs while the caller handles the last one. With a group, a background loop commits what was handled.
+ * Follows the partitions of a topic, with one long poll in flight per partition. The next fetch runs while the caller
+ * processes the previous one. With a group, a background loop commits the processed offsets.
  *
  * @module
  */
@@ -13,60 +13,60 @@ import { mustSplit } from "./message.ts";
 import type { Message, OffsetRange } from "./message_types.ts";
 import { retry } from "./retry.ts";
 
-/** How long a fetch waits at the node, milliseconds. The client detects a dead machine only after this time. */
+/** Long-poll time of a fetch. The client can detect a dead host only after this time. */
 const WAIT_MS = 5_000;
-/** Time between two commits, milliseconds. After a crash, the messages of this time come again. */
+/** Auto-commit interval. After a crash, the messages of the last interval are redelivered. */
 const COMMIT_EVERY_MS = 1000;
-/** Maximum number of fetches in flight, each with a connection. Further partitions take turns. */
+/** Maximum number of fetches in flight, each with its own connection. Further partitions are fetched round-robin. */
 export const FETCHES_MAX = 1024;
-/** The fetches of a tail share this memory, bytes. */
+/** Total memory for the fetches of one tail. */
 const SHARED_BYTES = 128 * 1024 * 1024;
 const FETCH_BYTES_MAX = 1024 * 1024;
 
-/** Where a tail begins in each partition: an offset; −n for the last n messages; or a list with an offset for each. */
+/** The start in each partition: an offset, −n for the last n messages, or an array with one offset per partition. */
 export type TailStart = "beginning" | "end" | number | readonly number[];
 
 /** Options of `WalrusClient.tail`. */
 export interface TailOptions {
-  /** Default: `"beginning"`. It is ignored if the group has a committed offset in the topic. */
+  /** Where to start. Ignored if the group has any committed offset in the topic. Default: `"beginning"`. */
   from?: TailStart;
-  /** The group whose offsets the tail reads and commits. It must have no members. Default: none. */
+  /** The group whose offsets the tail reads and commits. It must have no active members. Default: none. */
   group?: string | undefined;
-  /** `false`: ends at the topic's present end, and gives up after the client's time limit. Default: `true`. */
+  /** If `false`, stops at the current end of the topic, and fails after the request timeout. Default: `true`. */
   follow?: boolean;
-  /** The topic that `from` belongs to; see `FetchOptions.topicId`. */
+  /** Expected topic id for the offsets in `from`. See `FetchOptions.topicId`. */
   topicId?: string;
-  /** Maximum size of one fetch, bytes. Default: 1 MiB, or less with more than 128 partitions. */
+  /** Maximum size of one fetch, in bytes. Default: 1 MiB, or less with more than 128 partitions. */
   maxBytes?: number;
   /** Ends the loop without an error. */
   signal?: AbortSignal;
-  /** Called before each retry while the cluster is unavailable. To end the tail, throw an error. */
+  /** Called before each retry while the cluster is unavailable. Throw an error to stop the tail. */
   onRetry?: (error: Error, failingMs: number) => void;
-  /** Called for messages that were trimmed before they were read. Without it, the tail rejects with `OffsetOutOfRangeError`. */
+  /** Called for messages that were deleted before they were read. Default: reject with `OffsetOutOfRangeError`. */
   onTrimmed?: (range: OffsetRange) => void;
   /** Called for messages that are skipped because their batch is corrupt. */
   onUnreadable?: (range: OffsetRange) => void;
 }
 
-/** What a tail needs from its client. */
+/** Dependencies of a tail. */
 export interface TailParts {
   readonly consumer: Pick<Consumer, keyof Consumer>;
   readonly clock: Clock;
   readonly timeoutMs: number;
 }
 
-/** The progress in one partition. */
+/** The consumer position in one partition. */
 interface Position {
   readonly partition: number;
-  /** Where the tail stops; infinite if it follows. */
+  /** Offset at which the tail stops. Infinite with `follow`. */
   readonly endOffset: number;
   fetchOffset: number;
-  /** The offset after the last message that the caller has handled. */
+  /** The offset after the last message that the caller has processed. */
   offset: number;
   committedOffset: number | null;
 }
 
-/** A fetch that waits for the caller. */
+/** A completed fetch that the caller hasn't consumed yet. */
 type Delivery = Fetched & { position: Position; trimmed?: OffsetRange };
 
 /** See `WalrusClient.tail`. */
@@ -78,19 +78,19 @@ export function tail(
   return untilReturned((ending) => new Tail(parts, { ...options, ending, name }).messages());
 }
 
-/** Owns the positions of one loop. */
+/** Owns the positions and fetches of one `tail()` loop. */
 class Tail {
   readonly #parts: TailParts;
   readonly #options: TailOptions & { name: string; ending: AbortController };
   readonly #topic: string;
-  /** Aborts when the loop ends, for whatever reason. */
+  /** Aborts when the loop ends for any reason. */
   readonly #signal: AbortSignal;
   readonly #positions: Position[] = [];
-  /** Partitions that wait for their next fetch. */
+  /** Partitions that are waiting for their next fetch. */
   readonly #due: Position[] = [];
-  /** Results that the loop hasn't taken. They are settled. */
+  /** Settled fetches that the loop hasn't consumed yet. */
   readonly #ready: Promise<Delivery>[] = [];
-  /** Fetches that are in flight or ready. */
+  /** Number of fetches that are in flight or ready. */
   #fetches = 0;
   #topicId = "";
   #wake = (): void => {};
@@ -124,7 +124,7 @@ class Tail {
       ending.abort();
       await committing;
       await retry(() => this.#commit(), this.#parts).catch((error) => {
-        if (!hasFailed) throw error; // Otherwise the first error counts.
+        if (!hasFailed) throw error; // Otherwise the first error takes precedence.
       });
     }
   }
@@ -134,11 +134,11 @@ class Tail {
     const positions = await this.#retry(async () => {
       const all = await this.#parts.consumer.offsets(name, group);
       this.#topicId = topicId ?? all[0]!.topicId;
-      // ⛔ `from` is for a new group. Otherwise it would skip messages of a partition that was added between two runs.
+      // ⛔ Apply `from` only to a new group. Otherwise it would skip messages in a partition added between two runs.
       const start = all.some((each) => each.committedOffset !== null) ? "beginning" : from;
       return all.map((known) => {
         const { partition } = known, offset = known.committedOffset ?? startOf(start, known);
-        // ⛔ A wrong start counts as committed. A commit of it would take precedence over the corrected `from`.
+        // ⛔ Treat an out-of-range start as already committed. Committing it would override a corrected `from`.
         const isInRange = offset >= known.startOffset &&
           offset <= (known.endOffset ?? known.startOffset);
         const committedOffset = isInRange ? known.committedOffset : offset;
@@ -147,17 +147,17 @@ class Tail {
       });
     });
     for (const position of positions) this.#add(position);
-    // ⛔ Otherwise a new group that begins at the end, and restarts before its first message, would miss those between.
+    // ⛔ Commit the start now. Otherwise a new group that starts at the end would miss messages if it restarts early.
     await this.#retry(() => this.#commit());
   }
 
   #add(position: Position): void {
     this.#positions.push(position);
-    // Beyond the end, the node says what is wrong.
+    // Fetch even beyond the end, so that the node reports the error.
     if (position.offset !== position.endOffset) this.#due.push(position);
   }
 
-  /** Returns the next fetch that is complete; `null` if all partitions are at their end. */
+  /** Returns the next completed fetch, or `null` if all partitions have reached their end. */
   async #next(): Promise<Delivery | null> {
     const { follow = true, name, onTrimmed, onUnreadable } = this.#options;
     this.#beginFetches();
@@ -169,7 +169,7 @@ class Tail {
     const hasMore = nextOffset > position.fetchOffset && nextOffset < position.endOffset;
     position.fetchOffset = nextOffset;
     if (follow || hasMore) this.#due.push(position);
-    // All messages of an added partition are new.
+    // Read added partitions from offset 0, because all their messages are new.
     const added = { endOffset: Infinity, fetchOffset: 0, offset: 0, committedOffset: null };
     while (follow && name === this.#topic && this.#positions.length < delivery.partitionCount) {
       this.#add({ partition: this.#positions.length, ...added });
@@ -187,7 +187,7 @@ class Tail {
     }
   }
 
-  /** Passes a result or an error to the loop, when it is there. */
+  /** Queues the result or error for the loop once it settles. */
   #deliver(result: Promise<Delivery>): void {
     const onSettled = () => {
       this.#ready.push(result);
@@ -216,7 +216,7 @@ class Tail {
     }
   }
 
-  /** Never rejects. If a commit is refused, the loop gets the error. */
+  /** Commits periodically. Never rejects: a failed commit is delivered to the loop as an error. */
   async #keepCommitting(): Promise<void> {
     try {
       while (this.#options.group !== undefined) {

@@ -1,6 +1,6 @@
 /**
- * Connections that are checked with a first request, to be sure that a node answers. A connection alone proves nothing: the
- * operating system accepts it even if the node's process hangs.
+ * Verifies each new connection with an initial request. A successful connect is not enough, because the kernel accepts
+ * connections even if the node's process is hung.
  *
  * @module
  */
@@ -17,30 +17,30 @@ import {
 import { isUnavailable } from "./response_values.ts";
 import { FrameReader, parseResponse, RequestWriter } from "./wire/mod.ts";
 
-/** Length of the answer: `OK`, or an error. */
+/** Maximum size of the response, which is `OK` or an error. */
 const ANSWER_BYTES_MAX = 4096;
 /**
- * Line feeds fill the first request up to this length, bytes. A node ignores them. Other servers refuse such a request at
- * once, and don't wait for more: its length begins with a line feed, which ends a line of HTTP and Redis, and Kafka reads a
- * length that it doesn't accept. And TLS finds a complete head of a record, of no known type.
+ * The first request is padded with newlines to this size. A node ignores them, but other servers reject the request
+ * immediately instead of waiting for more data. Its length prefix starts with a newline, which ends a line in HTTP and
+ * Redis. Kafka reads an invalid length, and TLS reads a complete record header of an unknown type.
  */
 const FIRST_REQUEST_BYTES = 10;
 
-const SPEAKS_TLS = "The node uses TLS: connect with the option tls, or with --tls-ca <path>.";
-const NO_RESPONSE = "The connection was closed without an answer: is this a Walrus client port?";
-const UNEXPECTED_RESPONSE = "It answers in another protocol: is this a Walrus client port?";
+const SPEAKS_TLS = "The node uses TLS: connect with the tls option, or with --tls-ca <path>.";
+const NO_RESPONSE = "The connection was closed without a response: is this a Walrus client port?";
+const UNEXPECTED_RESPONSE = "The server uses a different protocol: is this a Walrus client port?";
 
 /** Options of {@link VerifiedNetwork}. */
 export interface VerifiedNetworkOptions {
-  /** The user's password; without a user, the cluster's. `undefined`: the client doesn't log in. */
+  /** The user's password, or the cluster password if there is no user. `undefined` skips authentication. */
   password: string | undefined;
   user?: string | undefined;
-  /** Whether the client has other addresses. A node that stops then tells the client to leave. */
+  /** Whether the client can fail over. If so, a stopping node tells the client to disconnect. */
   hasOtherAddresses: boolean;
   clock: Clock;
 }
 
-/** Sends the login or a check on each new connection, and returns the connection after the answer. */
+/** Authenticates or probes each new connection, and returns the connection after the node responds. */
 export class VerifiedNetwork implements Pick<Network, "connect"> {
   readonly #network: Pick<Network, "connect">;
   readonly #clock: Clock;
@@ -52,7 +52,7 @@ export class VerifiedNetwork implements Pick<Network, "connect"> {
   ) {
     this.#network = network;
     this.#clock = clock;
-    // `PING` also tells the node that this client can change to another node. An empty request only gets an error.
+    // `PING` also tells the node that this client can fail over. An empty request just returns an error.
     const check = (hasOtherAddresses ? "PING" : "").padEnd(FIRST_REQUEST_BYTES, "\n");
     if (password === undefined) this.#commands = [check];
     else {
@@ -61,7 +61,7 @@ export class VerifiedNetwork implements Pick<Network, "connect"> {
     }
   }
 
-  /** @throws {NetworkError} also if the node doesn't answer, or refuses the password. */
+  /** @throws {NetworkError} if connecting fails, the node doesn't respond, or authentication fails. */
   async connect(address: Address, { timeoutMs }: { timeoutMs: number }): Promise<Connection> {
     const action = `Can't connect to ${formatAddress(address)}`;
     const endMs = this.#clock.nowMs() + timeoutMs;
@@ -69,17 +69,17 @@ export class VerifiedNetwork implements Pick<Network, "connect"> {
     let isLate = false;
     const timer = this.#clock.after(Math.max(0, endMs - this.#clock.nowMs()), () => {
       isLate = true;
-      connection.close(); // This ends the pending read.
+      connection.close(); // This interrupts the pending read.
     });
     const refusal = await this.#rejectionOf(connection).catch((error: Error) => error.message);
     timer.cancel();
     if (refusal === null && !isLate) return connection;
     connection.close();
     if (!isLate) throw new NetworkError("Other", `${action}: ${refusal}`);
-    throw new NetworkError("Timeout", `${action}: no answer within ${timeoutMs} ms.`);
+    throw new NetworkError("Timeout", `${action}: no response within ${timeoutMs} ms.`);
   }
 
-  /** Sends the first requests. Returns `null` if the node accepts the client, otherwise the reason. */
+  /** Sends the initial requests. Returns `null` if the node accepts the client, otherwise the reason. */
   async #rejectionOf(connection: Connection): Promise<string | null> {
     const request = new RequestWriter();
     for (const command of this.#commands) request.addCommand(command);
@@ -91,12 +91,12 @@ export class VerifiedNetwork implements Pick<Network, "connect"> {
       });
       if (refusal !== null) return refusal;
     }
-    // The reader has no further bytes, because there was no other request.
+    // The reader can be discarded. It has no buffered bytes, because no other request was sent.
     return null;
   }
 }
 
-/** Reads the next answer. Returns `null` if the node accepts the client, otherwise the reason. */
+/** Reads the next response. Returns `null` if the node accepts the client, otherwise the reason. */
 async function readRejection(
   connection: Connection,
   reader: FrameReader,
@@ -113,6 +113,6 @@ async function readRejection(
   const answer = parseResponse(reader.bytes, reader.start, reader.end);
   if (answer.kind === "ok") return null;
   if (answer.kind !== "error") return UNEXPECTED_RESPONSE;
-  // A node that answers a check with an error is alive. If it needs a password, the next request gets the error.
+  // An error response to the probe shows that the node is alive. A missing password fails the next request instead.
   return isLogin || isUnavailable(answer.message) ? `${answer.message}.` : null;
 }

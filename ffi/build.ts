@@ -1,6 +1,6 @@
 /**
- * Builds the shim with `cc`. liburing is linked in, so the result needs only libc. The file's name contains a hash of
- * its sources and flags, so a changed source always gives a new file.
+ * Builds the native shim with `cc`. liburing is linked statically, so the result depends only on libc. The file name
+ * contains a hash of the sources and flags, so any source change produces a new file.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import { existsSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { errorMessage } from "../world/mod.ts";
 
-/** The shim's path, or why there is no shim. */
+/** The path of the shim, or the reason why it could not be built. */
 export type BuildResult =
   | { ok: true; path: string; built: boolean }
   | { ok: false; reason: string };
@@ -38,10 +38,12 @@ const HASH_BYTES = 8;
 const encoder = new TextEncoder();
 
 /**
- * Builds the shim from the source beside this file, unless it exists already. Several processes may do this at once:
- * each builds under a temporary name and then renames the file. `defines` are for tests that need a different shim
- * (`MAX_TRANSFER_BYTES=1000u`). `isRecording`: with `tests/helpers/ffi/recorder.h` in front of each source. `isAnew`: build even if
- * it exists.
+ * Builds the shim from the sources in this directory, unless it already exists. Concurrent builds are safe: each
+ * process builds under a temporary name and then renames the file.
+ *
+ * @param options.defines Preprocessor definitions for tests, such as `MAX_TRANSFER_BYTES=1000u`.
+ * @param options.isRecording Include `tests/helpers/ffi/recorder.h` before each source.
+ * @param options.isAnew Rebuild even if the file exists.
  */
 export async function buildShim(
   options: { defines?: string[]; isRecording?: boolean; isAnew?: boolean } = {},
@@ -58,7 +60,7 @@ export async function buildShim(
   try {
     for (const path of [...paths, ...included]) ingredients.push(await Deno.readFile(path));
   } catch {
-    return { ok: false, reason: "the shim's source is not there" };
+    return { ok: false, reason: "the shim's source files were not found" };
   }
   const directory = fileURLToPath(new URL("build", here));
   const path = `${directory}/walrus_shim_${Deno.build.arch}_${await hashOf(ingredients)}.so`;
@@ -69,11 +71,11 @@ export async function buildShim(
     await Deno.mkdir(directory, { recursive: true });
     temporary = await Deno.makeTempFile({ dir: directory, suffix: ".tmp" });
   } catch (error) {
-    return { ok: false, reason: `the shim can't be built: ${errorMessage(error)}` };
+    return { ok: false, reason: `failed to build the shim: ${errorMessage(error)}` };
   }
   try {
-    // Only the first file needs liburing. Without it this fails at once, and not after the others were compiled: tests open
-    // many disks.
+    // Preprocess the first source, the only one checked for liburing, so that a missing library fails before any
+    // compilation. This matters because tests open many disks.
     let output = await runCompiler([...flags, "-E", "-o", "/dev/null", paths[0]!]);
     if (output.success) {
       output = await runCompiler([...flags, "-o", temporary, ...paths, ...LIBRARIES]);
@@ -86,8 +88,8 @@ export async function buildShim(
     return { ok: true, path, built: true };
   } catch (error) {
     return error instanceof Deno.errors.NotFound
-      ? { ok: false, reason: "there is no C compiler (cc) to build the shim with" }
-      : { ok: false, reason: `the shim can't be built: ${errorMessage(error)}` };
+      ? { ok: false, reason: "no C compiler (cc) was found to build the shim" }
+      : { ok: false, reason: `failed to build the shim: ${errorMessage(error)}` };
   } finally {
     await Deno.remove(temporary).catch(() => {});
   }
@@ -98,7 +100,7 @@ function runCompiler(args: string[]): Promise<Deno.CommandOutput> {
 }
 
 /**
- * Makes the file readable for all users, and syncs it before its rename: a power failure must not leave an empty file.
+ * Makes the file world-readable and syncs it before the rename, so that a power failure cannot leave an empty file.
  */
 async function finish(path: string): Promise<void> {
   await Deno.chmod(path, 0o755);
@@ -106,7 +108,7 @@ async function finish(path: string): Promise<void> {
   await file.sync();
 }
 
-/** Uses Web Crypto, since loading node:crypto would add 30 ms to every start. */
+/** Uses Web Crypto, because loading node:crypto would add 30 ms to every startup. */
 async function hashOf(parts: readonly Uint8Array<ArrayBuffer>[]): Promise<string> {
   const whole = new Uint8Array(await new Blob([...parts]).arrayBuffer());
   const digest = await crypto.subtle.digest("SHA-256", whole);
@@ -119,5 +121,5 @@ function explain(stderr: string): string {
   }
   const line = stderr.split("\n").find((line) => /error|cannot/.test(line)) ??
     stderr.split("\n")[0];
-  return `the shim does not compile: ${line?.trim()}`;
+  return `failed to compile the shim: ${line?.trim()}`;
 }

@@ -1,6 +1,6 @@
 /*
- * CRC-32C (Castagnoli, reflected 0x82f63b78; RFC 3720 B.4). Uses the processor's instruction if it has one.
- * storage/common/crc32c.ts is the same in TypeScript.
+ * CRC-32C (Castagnoli, reflected 0x82f63b78; RFC 3720 B.4). Uses the CPU's CRC instruction if available.
+ * storage/common/crc32c.ts is the TypeScript fallback.
  */
 #include <stddef.h>
 #include <stdint.h>
@@ -10,8 +10,8 @@
 
 #define POLYNOMIAL 0x82f63b78u
 /*
- * The crc32 instruction takes 3 cycles, and one can start in each cycle. So we compute three lanes in parallel. To join
- * them, a table carries one lane's CRC over as many zero bytes as the next lane has.
+ * The crc32 instruction has a latency of 3 cycles and a throughput of one per cycle, so we compute three lanes in
+ * parallel. To combine them, a lookup table extends one lane's CRC with zero bytes for the length of the next lane.
  */
 #define LANE_LONG 2048
 #define LANE_SHORT 192
@@ -21,8 +21,8 @@ static uint32_t over_long[4][256], over_short[4][256];
 static int has_instruction;
 
 /*
- * Fills a table that carries a CRC over `length` zero bytes. The map is linear, so the images of 32 single bits
- * suffice.
+ * Fills a table that extends a CRC with `length` zero bytes. The map is linear, so the images of the 32 single bits
+ * determine it.
  */
 static void make_zeros(uint32_t table[4][256], size_t length) {
   uint32_t image[32];
@@ -92,11 +92,11 @@ HARDWARE static uint32_t crc_hardware(uint32_t crc, const uint8_t *at, size_t le
 }
 #endif
 
-/* Older compilers don't know the instruction. */
+/* Older compilers do not support VPCLMULQDQ. */
 #if defined(__x86_64__) && (__GNUC__ >= 8 || __clang_major__ >= 8)
 /*
- * Long inputs are folded, where the processor multiplies four pairs of polynomials at once. A block that is multiplied by
- * x^(its distance to the next one) and added to that leaves the remainder as it is. So in the end only one block is left.
+ * Large inputs are folded if the CPU can do four carry-less multiplications at once. Multiplying a block by
+ * x^(distance to the next block) and adding it to that block preserves the remainder. Folding ends with one block.
  */
 #define BLOCK_BYTES 256
 #define FOLDED_BYTES_MIN 1024
@@ -105,7 +105,7 @@ HARDWARE static uint32_t crc_hardware(uint32_t crc, const uint8_t *at, size_t le
 typedef uint64_t vector __attribute__((vector_size(64)));
 typedef vector unaligned_vector __attribute__((aligned(1), may_alias));
 
-/* For the first and the second half of 16 bytes. */
+/* Folding constants for the first and second half of each 16 bytes. */
 static uint64_t factors[2];
 static int can_fold;
 
@@ -118,12 +118,12 @@ static uint32_t power(int exponent) {
 
 static void prepare_folding(void) {
   can_fold = __builtin_cpu_supports("avx512f") && __builtin_cpu_supports("vpclmulqdq");
-  /* A product of reflected numbers of 64 and 32 bits stands 33 bits off. */
+  /* The product of a 64-bit and a 32-bit reflected value is shifted by 33 bits. */
   factors[0] = power(8 * BLOCK_BYTES + 64 - 33);
   factors[1] = power(8 * BLOCK_BYTES - 33);
 }
 
-/* In assembly, since the header of these instructions doubles the time of the build. */
+/* Uses inline assembly, because including the intrinsics header doubles the build time. */
 __attribute__((target("avx512f"))) static uint32_t crc_folded(uint32_t crc, const uint8_t *at, size_t length) {
   const uint64_t first = factors[0], second = factors[1];
   const vector by = {first, second, first, second, first, second, first, second};
@@ -140,7 +140,7 @@ __attribute__((target("avx512f"))) static uint32_t crc_folded(uint32_t crc, cons
     }
   }
   crc = crc_hardware(0, (const uint8_t *)block, BLOCK_BYTES);
-  __builtin_ia32_vzeroupper(); /* the compiler leaves it out here, and older instructions would be slow afterwards */
+  __builtin_ia32_vzeroupper(); /* the compiler omits it here, which would slow down later SSE instructions */
   return crc_hardware(crc, at, length);
 }
 #endif
@@ -180,7 +180,7 @@ __attribute__((constructor)) static void prepare_crc(void) {
   }
 }
 
-/* What `walrus_crc32c` does on processors that can't fold. Tests call it on all. */
+/* The fallback of `walrus_crc32c` for CPUs that cannot fold. Exported so that tests can run it on any CPU. */
 EXPORT uint32_t walrus_crc32c_unfolded(const uint8_t *bytes, uint32_t start, uint32_t end, uint32_t seed) {
 #ifdef HARDWARE
   if (has_instruction) return ~crc_hardware(~seed, bytes + start, end - start);
@@ -188,7 +188,7 @@ EXPORT uint32_t walrus_crc32c_unfolded(const uint8_t *bytes, uint32_t start, uin
   return ~crc_software(~seed, bytes + start, end - start);
 }
 
-/* The CRC of bytes[start, end), continued from `seed` (0 at the start). */
+/* Returns the CRC of bytes[start, end), continuing from `seed` (initially 0). */
 EXPORT uint32_t walrus_crc32c(const uint8_t *bytes, uint32_t start, uint32_t end, uint32_t seed) {
 #ifdef FOLDED_BYTES_MIN
   if (can_fold && end - start >= FOLDED_BYTES_MIN) return ~crc_folded(~seed, bytes + start, end - start);
@@ -196,7 +196,7 @@ EXPORT uint32_t walrus_crc32c(const uint8_t *bytes, uint32_t start, uint32_t end
   return walrus_crc32c_unfolded(bytes, start, end, seed);
 }
 
-/* The same without the processor's instruction, so that tests can compare the two. */
+/* Table-driven variant of `walrus_crc32c`. Tests compare the two. */
 EXPORT uint32_t walrus_crc32c_software(const uint8_t *bytes, uint32_t start, uint32_t end, uint32_t seed) {
   return ~crc_software(~seed, bytes + start, end - start);
 }

@@ -1,15 +1,15 @@
 /*
- * One short write and its sync at a time, without a thread of the runtime (durable_writer.ts).
+ * Runs one small write and its sync at a time, without using a runtime thread (see durable_writer.ts).
  *
- * The main thread gives both to the kernel with one call, through a ring of its own. A write of whole blocks bypasses the
- * page cache, so it goes to the device at once. The fdatasync is linked behind it: it starts when all is written, and not
- * at all after a failure. It runs on a thread of io_uring. So does any other write, which goes through the cache.
+ * The main thread submits both requests with one system call, on a dedicated io_uring. A block-aligned write bypasses
+ * the page cache and goes straight to the device. The fdatasync is linked to the write: it starts when the write
+ * completes, and is cancelled if the write fails. The sync runs on an io_uring worker thread, as do buffered writes.
  *
- * This never blocks on a slow disk: what the kernel can't do without waiting, it gives to such a thread, too.
+ * Submission never blocks on a slow disk, because the kernel also hands blocking work to a worker thread.
  *
- * Slower or not better, measured in C: a thread of our own; everything on threads of io_uring (IOSQE_ASYNC); and one
- * write with RWF_DSYNC. Without hardware that writes durably at once, the kernel syncs the latter on the processor that
- * the main thread uses. On a busy machine that takes milliseconds.
+ * These alternatives were measured in C and were no faster: a dedicated thread; IOSQE_ASYNC for every request; and a
+ * single write with RWF_DSYNC. Unless the device supports FUA writes, the kernel runs the RWF_DSYNC sync on the main
+ * thread's CPU, which takes milliseconds on a busy host.
  */
 #include <errno.h>
 #include <liburing.h>
@@ -19,16 +19,16 @@
 #include <string.h>
 
 #define EXPORT __attribute__((visibility("default")))
-/* Direct writes consist of whole blocks (DIRECT_BLOCK_BYTES in world/disk.ts). */
+/* Alignment of direct writes (DIRECT_BLOCK_BYTES in world/disk.ts). */
 #define BLOCK_BYTES 4096u
 /*
- * A result is 0, or the negative errno of the write, or that of the sync minus SYNC_FAILED, or one of the others. The same
- * values are in durable_writer.ts.
+ * Result codes: 0 on success, -errno for a failed write, -errno - SYNC_FAILED for a failed sync, RUNNING or REFUSED.
+ * Keep them in sync with durable_writer.ts.
  */
 #define SYNC_FAILED 100000
 #define RUNNING INT32_MIN
 #define REFUSED (INT32_MIN + 1)
-/* From Linux 5.17 on each write gives one completion: that of its sync, or its own if it has failed. */
+/* Since Linux 5.17, each write yields exactly one completion: the sync's, or the write's if the write failed. */
 #define NEEDED_FEATURES (IORING_FEAT_CQE_SKIP | IORING_FEAT_EXT_ARG)
 
 enum request { WRITE, SYNC, REQUESTS };
@@ -39,10 +39,10 @@ struct durable_writer {
 
 static void die(const char *what, int error) {
   fprintf(stderr, "walrus shim: %s: %s\n", what, strerror(error));
-  abort(); /* the kernel may still read the bytes */
+  abort(); /* the kernel may still be reading the buffer */
 }
 
-/* Returns a writer, or NULL with the errno in *result. Else *result is a descriptor that is readable after a write. */
+/* Returns a writer, and in *result an fd that is readable when a write completes. On failure: NULL and the errno. */
 EXPORT struct durable_writer *walrus_writer_open(int32_t *result) {
   struct durable_writer *own = calloc(1, sizeof *own);
   int error = own ? io_uring_queue_init(REQUESTS, &own->uring, 0) : -ENOMEM;
@@ -59,13 +59,13 @@ EXPORT struct durable_writer *walrus_writer_open(int32_t *result) {
   return NULL;
 }
 
-/* Call it only when no write is running. */
+/* No write may be in flight. */
 EXPORT void walrus_writer_close(struct durable_writer *own) {
   io_uring_queue_exit(&own->uring);
   free(own);
 }
 
-/* Takes back requests that the kernel did not take. Otherwise the next call would submit them, with an old address. */
+/* Withdraws requests that the kernel did not accept. Otherwise the next call would submit them with a stale address. */
 static void take_back(struct io_uring *uring) {
   struct io_uring_sq *queue = &uring->sq;
   queue->sqe_head = queue->sqe_tail = *queue->khead;
@@ -77,7 +77,7 @@ static int32_t result_of(struct durable_writer *own, struct io_uring_cqe *done) 
   int is_sync = io_uring_cqe_get_data64(done) == SYNC;
   io_uring_cqe_seen(&own->uring, done);
   if (is_sync) return result < 0 ? result - SYNC_FAILED : 0;
-  return result < 0 ? result : -EAGAIN; /* it has written only a part */
+  return result < 0 ? result : -EAGAIN; /* short write */
 }
 
 /* Returns the result of the write, or RUNNING. */
@@ -87,9 +87,9 @@ EXPORT int32_t walrus_writer_result(struct durable_writer *own) {
 }
 
 /*
- * Starts to write `length` bytes from `bytes + start`, and to sync `fd`. Whole blocks go through `direct_fd`, unless that
- * is -1. Waits for so many microseconds. Returns the result if there is one by then, else RUNNING: keep the bytes until
- * there is. REFUSED: it has not begun.
+ * Starts writing `length` bytes from `bytes + start`, followed by a sync of `fd`. Block-aligned writes use `direct_fd`
+ * unless it is -1. Waits up to `microseconds` for the result. Returns RUNNING on timeout; the caller must then keep the
+ * buffer alive until the write completes. Returns REFUSED if the write was not started.
  */
 EXPORT int32_t walrus_writer_start(struct durable_writer *own, int32_t direct_fd, int32_t fd, double offset,
                                    const uint8_t *bytes, uint32_t start, uint32_t length, uint32_t microseconds) {
@@ -98,7 +98,7 @@ EXPORT int32_t walrus_writer_start(struct durable_writer *own, int32_t direct_fd
   if (length == 0) return REFUSED;
   int is_direct = direct_fd >= 0 && all % BLOCK_BYTES == 0;
   struct io_uring_sqe *write = io_uring_get_sqe(uring), *sync = io_uring_get_sqe(uring);
-  if (!write || !sync) die("a write is started during another", EBUSY);
+  if (!write || !sync) die("another write is in flight", EBUSY);
   io_uring_prep_write(write, is_direct ? direct_fd : fd, bytes + start, length, (uint64_t)offset);
   io_uring_sqe_set_flags(write, IOSQE_IO_LINK | IOSQE_CQE_SKIP_SUCCESS | (is_direct ? 0 : IOSQE_ASYNC));
   io_uring_sqe_set_data64(write, WRITE);
@@ -111,7 +111,7 @@ EXPORT int32_t walrus_writer_start(struct durable_writer *own, int32_t direct_fd
     take_back(uring);
     return REFUSED;
   }
-  if (submitted < REQUESTS) die("io_uring has taken a write without its sync", ENOMEM);
+  if (submitted < REQUESTS) die("io_uring accepted a write without its sync", ENOMEM);
   if (microseconds > 0) {
     struct __kernel_timespec limit = {.tv_nsec = (long long)microseconds * 1000};
     struct io_uring_cqe *done;
@@ -120,7 +120,7 @@ EXPORT int32_t walrus_writer_start(struct durable_writer *own, int32_t direct_fd
   return walrus_writer_result(own);
 }
 
-/* Returns the result of the running write. Call it from a thread that may block. */
+/* Blocks until the in-flight write completes, and returns its result. Do not call it on the main thread. */
 EXPORT int32_t walrus_writer_wait(struct durable_writer *own) {
   struct io_uring_cqe *done;
   int error;

@@ -1,5 +1,5 @@
 /**
- * Short writes with their sync, started and collected on the main thread. `durable_writer.c` says how, and why.
+ * Small synced writes that the main thread submits and reaps. See `durable_writer.c` for the design.
  *
  * @module
  */
@@ -8,14 +8,14 @@ import { assert, asU32, asU53 } from "../world/mod.ts";
 import type { Transfer } from "./job.ts";
 import type { Library } from "./shim_symbols.ts";
 
-// Results of the shim. 0 is success; others are negative errnos, those of a sync minus SYNC_FAILED.
+// Result codes of the shim: 0 on success, -errno for a failed write, -errno - SYNC_FAILED for a failed sync.
 const SYNC_FAILED = 100_000;
 const RUNNING = -(2 ** 31);
 const REFUSED = RUNNING + 1;
 
 /**
- * What has become of a write. `done`: it is durable. `refused`: it has not begun, since it is empty, or the kernel takes
- * nothing now. EAGAIN of a write may also mean that it wrote only a part. After a failed write there is no sync.
+ * The state of a write. `done`: it is durable. `refused`: it was not started, because it is empty or the kernel
+ * accepted no request. EAGAIN may also indicate a short write. The sync does not run after a failed write.
  */
 export type DurableResult =
   | "running"
@@ -23,13 +23,13 @@ export type DurableResult =
   | "done"
   | { op: "write" | "sync"; errno: number };
 
-/** Does one write at a time. */
+/** Owns a dedicated io_uring for the inline commits of `UringDisk`. Runs one write at a time. */
 export class DurableWriter {
-  /** It becomes readable when a write has a result. */
+  /** Descriptor that becomes readable when a write completes. */
   readonly fd: number;
   readonly #library: Library;
   #pointer: Deno.PointerValue;
-  /** The bytes that are being written. This reference keeps their memory alive while the kernel uses it. */
+  /** Buffer of the in-flight write. The reference keeps it alive while the kernel uses it. */
   #bytes: Uint8Array | null = null;
 
   constructor(library: Library, { pointer, fd }: { pointer: Deno.PointerValue; fd: number }) {
@@ -39,19 +39,19 @@ export class DurableWriter {
   }
 
   /**
-   * Starts a write, and a sync of `fd`. Whole blocks are written through `directFd`, if there is one. Blocks for `waitUs`
-   * microseconds at most, and returns the result if there is one by then.
+   * Starts a write, followed by a sync of `fd`. Block-aligned writes use `directFd` if it is set. Blocks for at most
+   * `waitUs` microseconds, and returns `running` if the write has not completed by then.
    */
   start(
     { fd, directFd }: { fd: number; directFd: number | null },
     { fileOffset, buffer, bufferOffset, length }: Transfer,
     waitUs: number,
   ): DurableResult {
-    assert(this.#pointer !== null, "a writer is open while it is used");
-    assert(this.#bytes === null, "a writer does one write at a time");
+    assert(this.#pointer !== null, "the writer must be open");
+    assert(this.#bytes === null, "only one write may be in flight");
     assert(
       fileOffset >= 0 && bufferOffset >= 0 && length >= 0 && bufferOffset + length <= buffer.length,
-      "a write lies inside its buffer",
+      "the write must be within its buffer",
     );
     this.#bytes = buffer;
     return this.#note(
@@ -68,19 +68,19 @@ export class DurableWriter {
     );
   }
 
-  /** The result of the running write. */
+  /** Polls the in-flight write without blocking. */
   result(): DurableResult {
-    assert(this.#bytes !== null, "a write is running");
+    assert(this.#bytes !== null, "a write must be in flight");
     return this.#note(this.#library.symbols.walrus_writer_result(this.#pointer));
   }
 
-  /** The same, as soon as there is one. This takes a thread of the runtime. */
+  /** Waits for the in-flight write to complete. Occupies a runtime thread until then. */
   async finished(): Promise<DurableResult> {
     return this.#note(await this.#library.symbols.walrus_writer_wait(this.#pointer));
   }
 
   close(): void {
-    assert(this.#bytes === null, "a writer is idle when it is closed");
+    assert(this.#bytes === null, "the writer must be idle when it is closed");
     if (this.#pointer !== null) this.#library.symbols.walrus_writer_close(this.#pointer);
     this.#pointer = null;
   }

@@ -8,7 +8,7 @@
 const SIGNAL_SET_BYTES = 128;
 const SIG_UNBLOCK = 1;
 
-/** Unblocks all signals, so that pending ones are delivered now. Call it on the main thread. */
+/** Unblocks all signals, so that pending ones are delivered. Must be called on the main thread. */
 export function releaseHeldSignals(): void {
   const libc = Deno.dlopen("libc.so.6", {
     pthread_sigmask: { parameters: ["i32", "buffer", "pointer"], result: "i32" },

@@ -1,31 +1,31 @@
 /**
- * Lets a few sockets hold more unsent bytes than the others (DECISIONS.md, 75).
+ * Raises the limit of unsent bytes for a bounded number of sockets.
  *
- * The system takes 256 KiB beyond what it can send at once. A longer response needs several calls, and the node waits between
- * them. If the system takes all of it, the node can read the next one meanwhile. ⛔ But a client that reads nothing leaves it
- * all in the system's memory, so the number of such sockets has a bound.
+ * The kernel normally buffers 256 KiB of unsent data per socket. A larger response needs several system calls, and the
+ * node waits between them. If the kernel accepts the entire response, the node can already read the next one.
+ * ⛔ The number of such sockets must be bounded, because a client that stops reading pins the data in kernel memory.
  *
  * @module
  */
 
 import type { Clock } from "../world/mod.ts";
 
-/** What any socket may hold (UNSENT_BYTES_MAX in sockets.c). */
+/** Default limit of unsent bytes per socket (UNSENT_BYTES_MAX in sockets.c). */
 export const UNSENT_BYTES_MAX: number = 256 * 1024;
-/** What a few may hold. */
+/** Raised limit of unsent bytes per socket. */
 export const LONG_UNSENT_BYTES_MAX: number = 2 * 1024 * 1024;
-/** Their number. */
+/** Maximum number of sockets with the raised limit. */
 export const LONG_SENDS_MAX = 16;
-/** About so long the system keeps the bytes of a closed socket whose other side takes none, milliseconds. */
+/** Approximate time for which the kernel retains a closed socket's data if the peer doesn't read, in milliseconds. */
 export const CLOSED_KEPT_MS = 300_000;
 
-/** One per process. */
+/** Tracks the sockets that have the raised limit. The reactor owns the process's only instance. */
 export class LongSends {
   readonly #clock: Pick<Clock, "nowMs">;
   readonly #unsentBytesOf: (fd: number) => number;
-  /** Sockets that may still hold more than the others. */
+  /** Open sockets that may still exceed the default limit. */
   readonly #open: Set<number> = new Set();
-  /** When others were closed that did, the oldest first. */
+  /** Close times of sockets that exceeded the default limit when they were closed, oldest first. */
   readonly #closedMs: number[] = [];
 
   constructor(clock: Pick<Clock, "nowMs">, unsentBytesOf: (fd: number) => number) {
@@ -33,7 +33,7 @@ export class LongSends {
     this.#unsentBytesOf = unsentBytesOf;
   }
 
-  /** Whether the socket may be filled up to {@link LONG_UNSENT_BYTES_MAX} now. */
+  /** Returns whether the socket may buffer up to {@link LONG_UNSENT_BYTES_MAX}, and reserves a slot if so. */
   allows(fd: number): boolean {
     if (this.#open.has(fd)) return true;
     if (this.#isFull) this.#forgetSent();
@@ -42,7 +42,7 @@ export class LongSends {
     return true;
   }
 
-  /** Call it before a socket is closed. */
+  /** Must be called before a socket is closed. */
   recordClose(fd: number): void {
     if (this.#open.delete(fd) && this.#holdsMore(fd)) this.#closedMs.push(this.#clock.nowMs());
   }

@@ -1,6 +1,6 @@
 /**
- * The native part: io_uring, sockets and hardware CRC-32C, through one small C library (the shim). The shim is built on
- * the machine if it has a compiler. Without it everything still works, but more slowly. Uses only `world/`.
+ * Native code: io_uring, sockets and hardware CRC-32C, in one small C library (the native shim). The shim is built on
+ * the host if a compiler is available. Without it, Walrus falls back to slower implementations. Uses only `world/`.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * A TCP connection through the shim: a read or a write is one system call, without an operation of the runtime.
+ * A TCP connection through the shim. Each read or write is one direct system call that bypasses the runtime.
  *
  * @module
  */
@@ -18,11 +18,11 @@ import { LONG_UNSENT_BYTES_MAX, UNSENT_BYTES_MAX } from "./long_sends.ts";
 import { type Reactor, READABLE, type ReadyHandler, SOCKET_EVENTS, WRITABLE } from "./reactor.ts";
 import { errnoName } from "./shim.ts";
 
-/** getaddrinfo's errors are below this (UNKNOWN_HOST in sockets.c). */
+/** Results below this value are getaddrinfo errors (UNKNOWN_HOST in sockets.c). */
 const UNKNOWN_HOST = -10_000;
-/** The shim counts with 32 bits. */
+/** The shim returns lengths as signed 32-bit integers. */
 const WRITE_BYTES_MAX = 2 ** 31 - 1;
-/** Parts in one system call. */
+/** Maximum number of buffers in one vectored send. */
 const PARTS_MAX = 128;
 
 const DONE = Promise.resolve();
@@ -31,33 +31,33 @@ const END = Promise.resolve(null);
 interface PendingRead {
   into: Uint8Array<ArrayBuffer>;
   resolve: (count: number | null) => void;
-  /** `null`: an error counts as the end. */
+  /** If `null`, an error is reported as end of stream. */
   reject: ((error: Error) => void) | null;
 }
 
 interface PendingWrite {
   bytes: Uint8Array<ArrayBuffer>;
-  /** What is left begins here. */
+  /** Index of the first unsent byte. */
   at: number;
   resolve: () => void;
   reject: (error: Error) => void;
 }
 
 /**
- * A read waits for the next turn even if something has arrived, so that a client that always sends can't keep the others
- * waiting. A write is done at once as far as the system has room.
+ * Owns one nonblocking socket. A read is deferred to the next event loop turn even if data is available, so that a fast
+ * sender cannot starve other clients. A write sends immediately as much as the socket buffer accepts.
  */
 export class NativeConnection implements Connection, DirectConnection {
   readonly remote: string;
   readonly #reactor: Reactor;
   readonly #unwatch: () => void;
   #fd: number;
-  /** Something may have arrived that nobody has read yet. */
+  /** Whether the socket may have unread data. */
   #isReadable = false;
   #hasEnded = false;
   #read: PendingRead | null = null;
   #write: PendingWrite | null = null;
-  /** The turn of the last write. */
+  /** The event loop turn of the last write. */
   #writeTurn = -1;
 
   constructor(reactor: Reactor, fd: number, remote: string) {
@@ -82,7 +82,7 @@ export class NativeConnection implements Connection, DirectConnection {
   }
 
   #begin(into: Uint8Array, resolve: PendingRead["resolve"], reject: PendingRead["reject"]): void {
-    assertLocal(this.#read === null, "one read at a time");
+    assertLocal(this.#read === null, "only one read may be pending");
     this.#read = { into: into as Uint8Array<ArrayBuffer>, resolve, reject };
     if (this.#isReadable) this.#reactor.nextTurn(this.#receive);
   }
@@ -96,10 +96,10 @@ export class NativeConnection implements Connection, DirectConnection {
   sendParts(parts: readonly Uint8Array[]): number {
     if (this.#fd < 0 || this.#write !== null) return 0;
     const count = Math.min(parts.length, PARTS_MAX);
-    const vectors = new BigUint64Array(2 * count); // a `struct iovec` for each
+    const vectors = new BigUint64Array(2 * count); // one `struct iovec` per part
     let lengthBytes = 0, last: ArrayBuffer | null = null, address = 0n;
     for (let index = 0; index < count; index++) {
-      // ⛔ By its buffer: until that is asked for, a short array lies in the heap, and moves.
+      // ⛔ Take the address from `buffer`. Until it is accessed, V8 keeps a small array on the heap, where it can move.
       const { buffer, byteOffset, length } = parts[index] as Uint8Array<ArrayBuffer>;
       if (buffer !== last) address = Deno.UnsafePointer.value(Deno.UnsafePointer.of(last = buffer));
       vectors[2 * index] = address + BigInt(byteOffset);
@@ -113,13 +113,13 @@ export class NativeConnection implements Connection, DirectConnection {
   }
 
   write(bytes: Uint8Array): Promise<void> {
-    assertLocal(this.#write === null, "one write at a time");
-    assertLocal(bytes.length <= WRITE_BYTES_MAX, "a write is shorter than 2 GiB");
-    if (this.#fd < 0) return Promise.reject(this.#broken("it is closed"));
+    assertLocal(this.#write === null, "only one write may be pending");
+    assertLocal(bytes.length <= WRITE_BYTES_MAX, "a write must be smaller than 2 GiB");
+    if (this.#fd < 0) return Promise.reject(this.#broken("the socket is closed"));
     const sent = this.#send(bytes as Uint8Array<ArrayBuffer>, 0);
     if (sent < 0) return Promise.reject(this.#errorFrom(sent));
-    // Only the first write of a turn resolves at once. So the next ones can collect what others have to send, and a loop
-    // of writes to a client that reads quickly doesn't keep all others waiting.
+    // Only the first write of a turn resolves immediately. This lets later writes be coalesced, and keeps a write loop
+    // to a fast client from starving other clients.
     const { turns } = this.#reactor;
     const isFirst = this.#writeTurn !== turns;
     this.#writeTurn = turns;
@@ -140,19 +140,19 @@ export class NativeConnection implements Connection, DirectConnection {
     const write = this.#write;
     this.#read = this.#write = null;
     read?.resolve(null);
-    write?.reject(this.#broken("it is closed"));
+    write?.reject(this.#broken("the socket is closed"));
   }
 
   readonly #onReady = (events: number): void => {
     const isEnd = !this.#hasEnded && (events & ~(WRITABLE | READABLE)) !== 0;
-    // A thousand connections may end with their client.
+    // Disconnects are throttled, because one client process may close thousands of connections at once.
     const turn = isEnd ? admitConnection(this.#reactor.scheduler) : undefined;
     if (turn === undefined) this.#handle(events);
     else turn.then(this.#handle.bind(this, events));
   };
 
   #handle(events: number): void {
-    // An error or the end of the stream makes it readable, too.
+    // An error or end of stream also makes the socket readable.
     if ((events & ~WRITABLE) !== 0) {
       this.#isReadable = true;
       if ((events & ~(WRITABLE | READABLE)) !== 0) this.#hasEnded = true;
@@ -163,7 +163,7 @@ export class NativeConnection implements Connection, DirectConnection {
 
   readonly #receive = (): void => {
     const read = this.#read;
-    if (read === null || !this.#isReadable) return; // closed, or received already
+    if (read === null || !this.#isReadable) return; // closed, or already received
     const count = this.#reactor.sockets.walrus_receive(
       this.#fd,
       read.into,
@@ -174,7 +174,7 @@ export class NativeConnection implements Connection, DirectConnection {
       return;
     }
     this.#read = null;
-    // There can be more only if the buffer is full. The end is reported only once, so we remember it.
+    // More data can remain only if the buffer was filled. epoll reports end of stream only once, hence `#hasEnded`.
     this.#isReadable = this.#hasEnded || count === read.into.length;
     if (count > 0) read.resolve(count);
     else if (count < 0 && read.reject !== null) read.reject(this.#errorFrom(count));
@@ -192,7 +192,7 @@ export class NativeConnection implements Connection, DirectConnection {
     else write.resolve();
   };
 
-  /** Returns how many bytes the system has taken, 0 if it has no room, or a negative errno. */
+  /** Returns the number of bytes that the kernel accepted, 0 if the socket buffer is full, or a negative errno. */
   #send(bytes: Uint8Array<ArrayBuffer>, at: number): number {
     if (at === bytes.length) return 0;
     const rest = at === 0 ? bytes : bytes.subarray(at);
@@ -201,15 +201,15 @@ export class NativeConnection implements Connection, DirectConnection {
   }
 
   #errorFrom(result: number): NetworkError {
-    return errorFrom(result, `Connection with ${this.remote} broke`);
+    return errorFrom(result, `Connection with ${this.remote} failed`);
   }
 
   #broken(reason: string): NetworkError {
-    return new NetworkError("Other", `Connection with ${this.remote} broke: ${reason}.`);
+    return new NetworkError("Other", `Connection with ${this.remote} failed: ${reason}.`);
   }
 }
 
-/** `Reactor.watch`, but closes a socket that the system refuses to watch: nobody else would. */
+/** Calls `Reactor.watch`, and closes the socket if that fails, so that the descriptor does not leak. */
 export function watchOrClose(reactor: Reactor, fd: number, onReady: ReadyHandler): () => void {
   try {
     return reactor.watch(fd, onReady, SOCKET_EVENTS);
@@ -220,13 +220,13 @@ export function watchOrClose(reactor: Reactor, fd: number, onReady: ReadyHandler
 }
 
 /**
- * Converts a negative result of the shim.
+ * Converts a negative result of the shim to a `NetworkError`.
  *
- * @param action What has failed, for the message.
+ * @param action The failed operation, used as the message prefix.
  */
 export function errorFrom(result: number, action: string): NetworkError {
   if (result <= UNKNOWN_HOST) {
-    return new NetworkError("AddressNotAvailable", `${action}: the host name is unknown.`);
+    return new NetworkError("AddressNotAvailable", `${action}: unknown host.`);
   }
   const [name, reason] = getSystemErrorMap().get(result) ??
     [errnoName(-result), `errno ${-result}`];
@@ -238,7 +238,7 @@ export function errorFrom(result: number, action: string): NetworkError {
     case "ECONNREFUSED":
       return networkErrorOf("Refused", action);
     case "ETIMEDOUT":
-      return new NetworkError("Timeout", `${action}: no answer.`);
+      return new NetworkError("Timeout", `${action}: timed out.`);
     default:
       return new NetworkError("Other", `${action}: ${reason} (${name}).`);
   }

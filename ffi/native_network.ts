@@ -20,21 +20,21 @@ import { errnoName } from "./shim.ts";
 import { errorFrom, NativeConnection, watchOrClose } from "./native_connection.ts";
 
 const REMOTE_BYTES = 64;
-/** Of a host's addresses, so many are tried. */
+/** Maximum number of a host's addresses to try. */
 const ADDRESSES_MAX = 8;
 /** The size of C's `sockaddr_storage`. */
 const ADDRESS_BYTES = 128;
 const decoder = new TextDecoder();
 const encoder = new TextEncoder();
 
-/** {@link Network} without operations of the runtime. */
+/** A {@link Network} that makes system calls through the shim instead of the runtime. */
 export class NativeNetwork implements Network {
   readonly packetMac: PacketMac | null;
   readonly #reactor: Reactor;
   readonly #clock: Clock;
   readonly #keepAliveSeconds: number;
 
-  /** @param options `keepAliveMs`: after this time without a byte, the system probes whether the other side exists. */
+  /** @param options `keepAliveMs`: idle time after which the kernel sends TCP keepalive probes. */
   constructor(reactor: Reactor, { clock, keepAliveMs }: { clock: Clock; keepAliveMs: number }) {
     this.#reactor = reactor;
     this.#clock = clock;
@@ -61,16 +61,16 @@ export class NativeNetwork implements Network {
     let result: number | "late" = found === "late" ? found : found.count;
     for (let index = 0; found !== "late" && index < found.count; index++) {
       const at = index * ADDRESS_BYTES;
-      // ⛔ A name may still have the address of a machine that is gone. It must leave time for the others.
+      // ⛔ Divide the timeout among the addresses. A stale DNS record must leave time to try the others.
       const shareMs = (deadlineMs - this.#clock.nowMs()) / (found.count - index);
       const next = await this.#reach(found.addresses.subarray(at, at + ADDRESS_BYTES), shareMs);
       if (typeof next === "object") return next;
-      // It is refused only if all addresses refuse.
+      // Report "connection refused" only if every address refuses.
       const isRefused = next !== "late" && errorFrom(next, action).code === "Refused";
       if (index === 0 || !isRefused) result = next;
     }
     if (result !== "late") throw errorFrom(result, action);
-    throw new NetworkError("Timeout", `${action}: no answer within ${timeoutMs} ms.`);
+    throw new NetworkError("Timeout", `${action}: timed out after ${timeoutMs} ms.`);
   }
 
   async #within<T>(timeoutMs: number, work: Promise<T>): Promise<T | "late"> {
@@ -83,7 +83,7 @@ export class NativeNetwork implements Network {
     }
   }
 
-  /** `count`: how many addresses the host has, or a negative error. This may ask a name server, so it takes a thread. */
+  /** Resolves a host name on a thread, because DNS may block. `count` is the number of addresses, or an error < 0. */
   async #find(
     address: Address,
   ): Promise<{ host: Uint8Array; addresses: Uint8Array<ArrayBuffer>; count: number }> {
@@ -91,7 +91,7 @@ export class NativeNetwork implements Network {
     const addresses = new Uint8Array(ADDRESSES_MAX * ADDRESS_BYTES);
     const { walrus_find: find } = this.#reactor.sockets;
     const count = await find(host, address.port, addresses, ADDRESSES_MAX);
-    // ⛔ Both are in the result, so that their memory is kept while the thread uses it, even if nobody waits any more.
+    // ⛔ Returning both buffers keeps them alive while the thread uses them, even after the caller has timed out.
     return { host, addresses, count };
   }
 
@@ -124,7 +124,7 @@ class NativeListener implements Listener {
   readonly #remote = new Uint8Array(REMOTE_BYTES);
   #fd: number;
   #wake: (() => void) | null = null;
-  /** False if nobody has connected since the last accept. */
+  /** False if no connection has arrived since the last accept. */
   #isReady = true;
 
   constructor(reactor: Reactor, fd: number, address: Address) {
@@ -138,7 +138,7 @@ class NativeListener implements Listener {
   }
 
   async accept(): Promise<Connection | null> {
-    assert(this.#wake === null, "one accept at a time");
+    assert(this.#wake === null, "only one accept may be pending");
     while (this.#fd >= 0) {
       if (!this.#isReady) {
         await new Promise<void>((resolve) => this.#wake = resolve);
@@ -149,7 +149,7 @@ class NativeListener implements Listener {
       if (fd >= 0) return new NativeConnection(this.#reactor, fd, textOf(this.#remote));
       const error = errnoName(-fd);
       if (error === "EAGAIN") this.#isReady = false;
-      // The client closed the connection before we accepted it. The listener is fine.
+      // These errors affect only the new connection, for example if the client has closed it. Keep listening.
       else if (!LOST_CLIENT.includes(error)) {
         throw errorFrom(fd, `Can't accept on ${formatAddress(this.address)}`);
       }
@@ -166,7 +166,7 @@ class NativeListener implements Listener {
   }
 }
 
-/** accept(2): errors of the new connection. */
+/** Errors of accept(2) that apply to the new connection, not to the listener. */
 const LOST_CLIENT: readonly string[] = [
   "ECONNABORTED",
   "ECONNRESET",
@@ -180,7 +180,7 @@ const LOST_CLIENT: readonly string[] = [
   "EOPNOTSUPP",
 ];
 
-/** The text as C expects it. */
+/** Encodes a NUL-terminated C string. */
 function terminated(text: string): Uint8Array<ArrayBuffer> {
   return encoder.encode(`${text}\0`);
 }

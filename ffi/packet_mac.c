@@ -1,6 +1,6 @@
 /*
- * The MAC of AEGIS-128L (RFC 10032), by the processor's instruction for a round of AES. On such a machine it costs less
- * than copying the bytes. server/rpc/authenticated_connection.ts uses it.
+ * The AEGIS-128L MAC (RFC 10032), implemented with the CPU's AES round instruction. It is cheaper than copying the
+ * bytes. Used by server/rpc/authenticated_connection.ts.
  */
 #include <stdint.h>
 #include <string.h>
@@ -64,10 +64,10 @@ AES static void mac_of(const uint8_t *key_and_nonce, const uint8_t *at, uint32_t
 }
 #endif
 
-/* Whether the processor has the instruction. */
+/* Returns whether the CPU has AES instructions. */
 EXPORT int32_t walrus_has_packet_mac(void) { return detect(); }
 
-/* Writes the MAC of bytes[start, end) to `mac`, 16 bytes. The key has 16 bytes, and so has the nonce after it. */
+/* Writes the 16-byte MAC of bytes[start, end) to `mac`. `key_and_nonce` is a 16-byte key, then a 16-byte nonce. */
 EXPORT void walrus_packet_mac(const uint8_t *key_and_nonce, const uint8_t *bytes, uint32_t start, uint32_t end, uint8_t *mac) {
 #ifdef AES
   mac_of(key_and_nonce, bytes + start, end - start, mac);

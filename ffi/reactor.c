@@ -1,12 +1,11 @@
 /*
- * Waiting for many descriptors at once (reactor.ts).
+ * I/O multiplexing for reactor.ts.
  *
- * The reactor is an epoll set. Each turn of the runtime's event loop asks it once what is ready (walrus_reactor_wait),
- * and may block in that call for a moment. So the runtime's own epoll set is in it, too: whatever the runtime waits for
- * ends the call.
+ * The reactor is an epoll set. Each turn of the runtime's event loop polls it once (walrus_reactor_wait), and may block
+ * briefly in that call. The runtime's own epoll set is nested in it, so any runtime event also ends the wait.
  *
- * While nothing happens the process sleeps in the runtime's event loop. Then a thread watches the reactor (the gate),
- * and wakes the loop with a byte through a pair of sockets (the bell). One end of it belongs to the runtime.
+ * When idle, the process sleeps in the runtime's event loop. A helper thread then watches the reactor through a second
+ * epoll set (`gate`). It wakes the event loop by writing a byte to a socket pair (the doorbell) that the runtime reads.
  */
 #define _GNU_SOURCE
 #include <errno.h>
@@ -20,20 +19,20 @@
 #include <unistd.h>
 
 #define EXPORT __attribute__((visibility("default")))
-/* Events of one call. Others come with the next one, before these descriptors have another turn. */
+/* Maximum number of events per wait. epoll rotates its ready list, so the remaining events come first next time. */
 #define EVENTS_MAX 256
-/* Stand for the runtime's epoll set and its eventfd (RUNTIME and RUNTIME_THREADS in reactor.ts). */
+/* Slot numbers of the runtime's epoll set and its eventfd (RUNTIME and RUNTIME_THREADS in reactor.ts). */
 #define RUNTIME UINT32_MAX
 #define RUNTIME_THREADS (UINT32_MAX - 1)
-/* io_uring interrupts a wait between a write and its sync (durable_writer.c). So do the signals of a profiler. */
+/* Limit of EINTRs per wait. io_uring causes one between a write and its sync (durable_writer.c), as do profilers. */
 #define INTERRUPTIONS_MAX 4
 
 struct reactor {
-  int set;     /* everything that is watched */
-  int runtime; /* the runtime's epoll set, or -1 */
-  int threads; /* the eventfd with which the runtime's threads report results, or -1 */
-  int bell;    /* our end */
-  int gate;    /* an epoll set with `set`, once for each time that the reactor sleeps, and `stop` */
+  int set;      /* epoll set of all watched descriptors */
+  int runtime;  /* the runtime's epoll set, or -1 */
+  int threads;  /* the eventfd that the runtime's threads signal on completion, or -1 */
+  int bell; /* our end of the socket pair */
+  int gate;     /* the helper thread's epoll set: `stop`, and `set` (one-shot, armed for each sleep) */
   int stop;
   pthread_t thread;
 };
@@ -44,7 +43,7 @@ static int control(int set, int operation, int fd, uint32_t events, uint64_t dat
 }
 
 static void ring(const struct reactor *own) {
-  /* If the socket is full, the runtime has enough to wake it. */
+  /* EAGAIN is harmless: a full socket already wakes the runtime. */
   while (send(own->bell, "", 1, MSG_NOSIGNAL | MSG_DONTWAIT) < 0 && errno == EINTR) {}
 }
 
@@ -66,7 +65,7 @@ static void close_all(struct reactor *own) {
   free(own);
 }
 
-/* Returns a reactor, or NULL with the errno in *result. Else *result is the end of the bell that the runtime reads. */
+/* Returns a reactor, and in *result the runtime's end of the doorbell. On failure: NULL and the errno. */
 EXPORT struct reactor *walrus_reactor_open(int32_t *result) {
   struct reactor *own = malloc(sizeof *own);
   if (!own) {
@@ -86,7 +85,7 @@ EXPORT struct reactor *walrus_reactor_open(int32_t *result) {
   if (error == 0) {
     sigset_t all, before;
     sigfillset(&all);
-    /* The runtime's threads handle signals, not this one. */
+    /* Block all signals in the helper thread. The runtime's threads handle them. */
     pthread_sigmask(SIG_SETMASK, &all, &before);
     error = pthread_create(&own->thread, NULL, watch_gate, own);
     pthread_sigmask(SIG_SETMASK, &before, NULL);
@@ -109,8 +108,8 @@ EXPORT void walrus_reactor_close(struct reactor *own) {
 }
 
 /*
- * Watches the runtime's epoll set, too, and its eventfd unless that is -1. Returns 0 or an errno as a negative number, as
- * the functions below do.
+ * Also watches the runtime's epoll set, and its eventfd unless `threads` is -1. Returns 0 or a negative errno, like the
+ * functions below.
  */
 EXPORT int32_t walrus_reactor_watch_runtime(struct reactor *own, int32_t fd, int32_t threads) {
   int result = control(own->set, EPOLL_CTL_ADD, fd, EPOLLIN, RUNTIME);
@@ -121,17 +120,17 @@ EXPORT int32_t walrus_reactor_watch_runtime(struct reactor *own, int32_t fd, int
   return result;
 }
 
-/* From now on `slot` is reported whenever one of the events happens at the descriptor, and once if it is there now. */
+/* Registers `fd` as edge-triggered under `slot`. If `fd` is already ready, that is reported once. */
 EXPORT int32_t walrus_reactor_add(struct reactor *own, int32_t fd, uint32_t slot, uint32_t events) {
   return control(own->set, EPOLL_CTL_ADD, fd, events | EPOLLET, slot);
 }
 
-/* Not needed before a descriptor is closed, if it was never duplicated. */
+/* Optional before close(2), unless the descriptor was duplicated. */
 EXPORT int32_t walrus_reactor_remove(struct reactor *own, int32_t fd) {
   return control(own->set, EPOLL_CTL_DEL, fd, 0, 0);
 }
 
-/* Waits for at most so long, and returns how many pairs of slot and events it has stored in `ready`. */
+/* Waits up to `milliseconds`. Stores (slot, events) pairs in `ready`, and returns their number. */
 EXPORT int32_t walrus_reactor_wait(struct reactor *own, uint32_t *ready, int32_t milliseconds) {
   struct epoll_event events[EVENTS_MAX];
   int count, interruptions = 0;
@@ -145,10 +144,10 @@ EXPORT int32_t walrus_reactor_wait(struct reactor *own, uint32_t *ready, int32_t
   return count;
 }
 
-/* Wakes the runtime's event loop: now, or as soon as something is ready. */
+/* Wakes the runtime's event loop. */
 EXPORT void walrus_reactor_ring(const struct reactor *own) { ring(own); }
 
-/* While the reactor sleeps, the runtime wakes by itself for what it waits for. */
+/* Enables or disables the runtime's descriptors. While the reactor sleeps, the runtime polls them itself. */
 static void watch_runtime(const struct reactor *own, uint32_t events) {
   if (own->runtime >= 0) control(own->set, EPOLL_CTL_MOD, own->runtime, events, RUNTIME);
   if (own->threads >= 0) control(own->set, EPOLL_CTL_MOD, own->threads, events | EPOLLET, RUNTIME_THREADS);

@@ -1,21 +1,20 @@
 /**
- * Waits for many descriptors with one call into the shim per turn of the event loop, in place of one or more of the
- * runtime's operations for each of them.
+ * Polls many descriptors with one shim call per event loop turn, instead of one or more runtime operations for each.
  *
- * While there is traffic, a turn is an immediate: it asks which descriptors are ready, and calls their handlers. It may
- * block for up to a millisecond, so a busy process doesn't pay for going to sleep in the runtime and waking up. This is
- * safe for all others in the process:
+ * While there is traffic, each turn runs as an immediate (`setImmediate`): it polls the descriptors and calls their
+ * handlers. The poll may block for up to 1 ms, which saves a busy process the cost of sleeping and waking in the
+ * runtime. This does not starve the rest of the process:
  *
- * - Timers are late by that millisecond at most.
- * - What the runtime waits for (its own sockets, signals, child processes, calls on its threads) ends the wait, since the
- *   runtime's epoll set is watched, too. The reactor only asks whether that is ready, and never takes events from it.
- * - While there is always an immediate, the runtime looks at its epoll set only once in 61 rounds (`event_interval` of
- *   tokio). So when something there is ready, the next turn is not an immediate. It begins with a byte on a socket of the
- *   runtime, the bell, which the runtime finds only when it looks.
- * - The same is done when a thread of the runtime has a result. The runtime may see that at a look, and still handle it
- *   only after 31 rounds (`global_queue_interval`): so the eventfd that announces it is watched by itself, too.
+ * - Timers are delayed by at most 1 ms.
+ * - Runtime events (its sockets, signals, child processes and thread pool) end the wait, because the reactor also
+ *   watches the runtime's epoll set. It only checks that set for readiness, and never consumes its events.
+ * - While immediates are pending, the runtime polls its epoll set only every 61 ticks (tokio's `event_interval`). So
+ *   when that set is ready, the reactor starts the next turn through the doorbell instead of an immediate. The doorbell
+ *   is a socket that the runtime reads, so it must poll before the turn can run.
+ * - The same applies when a runtime thread completes a call. The runtime may consume that event and still delay the
+ *   result for 31 ticks (`global_queue_interval`), so the reactor also watches the completion eventfd directly.
  *
- * After a few milliseconds without an event the reactor sleeps. Then a thread of the shim rings the bell.
+ * After a few idle milliseconds the reactor sleeps. A helper thread in the shim rings the doorbell on the next event.
  *
  * @module
  */
@@ -25,25 +24,25 @@ import { assert, type Clock, Scheduler } from "../world/mod.ts";
 import { LongSends } from "./long_sends.ts";
 import { errnoName } from "./shim.ts";
 
-/** A turn that has nothing else to do blocks for so long, milliseconds. */
+/** Maximum time that an idle turn blocks, in milliseconds. */
 const WAIT_MS = 1;
-/** After so long without an event the reactor sleeps, milliseconds. */
+/** Idle time after which the reactor sleeps, in milliseconds. */
 const QUIET_MS = 2;
-/** The shim returns at most so many events at once (EVENTS_MAX). */
+/** Maximum number of events per wait (EVENTS_MAX in reactor.c). */
 const EVENTS_MAX = 256;
-/** Stand for the runtime's epoll set, and for the eventfd with which the runtime's threads report results. */
+/** Slot numbers of the runtime's epoll set, and of the eventfd that its threads signal on completion. */
 const RUNTIME = 0xffffffff;
 const RUNTIME_THREADS = 0xfffffffe;
 /**
- * ⛔ The runtime reads again after a full buffer. Only when it finds nothing, it looks at its epoll set before it hears the
- * bell again. With a longer buffer, it would take the next byte without a look.
+ * ⛔ Must be 1. After filling the buffer, the runtime reads again, gets EAGAIN, and must then poll its epoll set to
+ * receive the next wakeup. With a larger buffer, it would read the next byte without polling.
  */
 const WAKEUP_BYTES = 1;
 
-/** Bits of the events that handlers get: `epoll_event.events`. */
+/** Event bits that are passed to handlers (`epoll_event.events`). */
 export const READABLE = 0x1;
 export const WRITABLE = 0x4;
-/** All that can happen at a socket. The last one: the other side sends no more. */
+/** All socket events. 0x2000 is EPOLLRDHUP: the peer has stopped sending. */
 export const SOCKET_EVENTS: number = READABLE | WRITABLE | 0x2000;
 
 const SYMBOLS = {
@@ -77,14 +76,14 @@ const SYMBOLS = {
 type Library = Deno.DynamicLibrary<typeof SYMBOLS>;
 
 /**
- * Called when something has changed at a descriptor, with all that is ready there. It may also be called without a
- * reason, after a change that concerned an earlier descriptor.
+ * Called with the ready events when the state of a descriptor changes. Spurious calls are possible, for events of a
+ * descriptor that previously had the same slot.
  */
 export type ReadyHandler = (events: number) => void;
 
-/** One per process, since it belongs to the event loop. */
+/** Owns the epoll set and dispatches its events. A process has one reactor, which is tied to its event loop. */
 export class Reactor {
-  /** The scheduler of the event loop. Its turns are those of the reactor. */
+  /** The event loop's scheduler. It runs its tasks in the reactor's turns. */
   readonly scheduler: Scheduler = new Scheduler({
     nowMs: () => this.#clock.nowMs(),
     after: (delayMs, task) => this.#clock.after(delayMs, task),
@@ -96,28 +95,28 @@ export class Reactor {
   readonly #pointer: Deno.PointerValue;
   readonly #bell: Socket;
   readonly #knowsRuntime: boolean;
-  /** By slot. `null`: a free slot. */
+  /** Handlers by slot. `null` marks a free slot. */
   readonly #handlers: (ReadyHandler | null)[] = [];
   readonly #freeSlots: number[] = [];
   readonly #ready = new Uint32Array(2 * EVENTS_MAX);
   #tasks: (() => void)[] = [];
   #calls: (() => void)[] = [];
-  /** What starts the next turn. */
+  /** The trigger of the next turn. */
   #next: "immediate" | "bell" | "event" = "event";
-  /** When a turn last had something to do. */
+  /** Time of the last turn that did any work. */
   #busyMs = 0;
   #wakeupMs = 0;
-  /** The runtime has something to do that it finds only when it looks. */
+  /** Whether the runtime has pending events, so that it must poll its epoll set. */
   #mustPoll = false;
-  /** Since the last turn. The eventfd of the runtime's threads is reported then, whether or not there is a result. */
+  /** Whether the reactor woke since the last turn. Waking always reports the runtime's eventfd, maybe spuriously. */
   #hasWoken = false;
   #turns = 0;
   #isClosed = false;
 
   /**
-   * Opens a reactor with the shim at `path`. `clock` is the machine's.
+   * Opens a reactor with the shim at `path`. `clock` must be the real clock.
    *
-   * @throws if the shim has none, or the system refuses it.
+   * @throws if the shim lacks the reactor's symbols, or a system call fails.
    */
   static open(path: string, clock: Clock): Reactor {
     const library = Deno.dlopen(path, SYMBOLS);
@@ -125,7 +124,7 @@ export class Reactor {
     const pointer = library.symbols.walrus_reactor_open(result);
     if (pointer !== null) return new Reactor(clock, library, { pointer, bell: result[0]! });
     library.close();
-    throw new Error(`the reactor can't be opened: ${errnoName(result[0]!)}`);
+    throw new Error(`failed to open the reactor: ${errnoName(result[0]!)}`);
   }
 
   private constructor(
@@ -157,25 +156,25 @@ export class Reactor {
     return this.#turns;
   }
 
-  /** The shim's calls on sockets. */
+  /** The shim's socket functions. */
   get sockets(): Library["symbols"] {
     return this.#library.symbols;
   }
 
   /**
-   * Calls `onReady` whenever one of the events happens at the descriptor, and once if it is there now. It may be anything
-   * that epoll takes: a socket, an eventfd (it need not be read), a ring of io_uring. Returns a function that ends this:
-   * call it before the descriptor is closed.
+   * Calls `onReady` whenever one of `events` occurs on the descriptor, and once if it is already ready. Any descriptor
+   * that epoll supports works: a socket, an eventfd (which need not be read) or an io_uring. Returns a function that
+   * stops watching, which must be called before the descriptor is closed.
    *
-   * @throws if the system refuses it.
+   * @throws if epoll rejects the descriptor.
    */
   watch(fd: number, onReady: ReadyHandler, events: number = READABLE): () => void {
-    assert(!this.#isClosed, "the reactor is open while it is used");
+    assert(!this.#isClosed, "the reactor must be open");
     const slot = this.#freeSlots.pop() ?? this.#handlers.length;
     const error = this.#library.symbols.walrus_reactor_add(this.#pointer, fd, slot, events);
     if (error < 0) {
       this.#freeSlots.push(slot);
-      throw new Error(`a descriptor can't be watched: ${errnoName(-error)}`);
+      throw new Error(`failed to watch a descriptor: ${errnoName(-error)}`);
     }
     this.#handlers[slot] = onReady;
     return () => {
@@ -186,19 +185,19 @@ export class Reactor {
     };
   }
 
-  /** Runs `task` once, after the I/O that is waiting has been handled. */
+  /** Runs `task` once, after pending I/O has been handled. */
   soon(task: () => void): void {
     this.#tasks.push(task);
     this.#wake();
   }
 
-  /** Calls `handle` in the next turn, together with the handlers of what is ready then. */
+  /** Calls `handle` in the next turn, after the handlers of the ready descriptors. */
   nextTurn(handle: () => void): void {
     this.#calls.push(handle);
     this.#wake();
   }
 
-  /** Close all that uses it before. */
+  /** Closes the reactor. Its users must be closed first. */
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
@@ -214,9 +213,9 @@ export class Reactor {
   }
 
   #onWakeup(): void {
-    if (this.#isClosed || this.#next === "immediate") return; // it rang while the reactor was woken otherwise
+    if (this.#isClosed || this.#next === "immediate") return; // stale wakeup: the reactor is already running
     if (this.#next === "event") this.#watchAgain();
-    this.#next = "immediate"; // a handler that calls `soon` must not start another one
+    this.#next = "immediate"; // keeps a handler that calls `soon` from scheduling a second turn
     this.#run({ isWakeupPending: true });
   }
 
@@ -227,7 +226,7 @@ export class Reactor {
 
   readonly #turn = (): void => this.#run({ isWakeupPending: false });
 
-  /** `isWakeupPending`: the runtime is reading from the bell. */
+  /** Runs one turn. `isWakeupPending` is true if it runs inside the doorbell's read callback. */
   #run({ isWakeupPending }: { isWakeupPending: boolean }): void {
     if (this.#isClosed) return;
     this.#turns++;
@@ -236,7 +235,7 @@ export class Reactor {
     const isIdle = tasks.length === 0 && calls.length === 0;
     const { walrus_reactor_wait: wait, walrus_reactor_ring: ring } = this.#library.symbols;
     const count = wait(this.#pointer, this.#ready, isIdle && !isWakeupPending ? WAIT_MS : 0);
-    assert(count >= 0, "an open reactor can wait");
+    assert(count >= 0, "epoll_wait must succeed on an open reactor");
     if (!isIdle) {
       this.#tasks = [];
       this.#calls = [];
@@ -254,7 +253,7 @@ export class Reactor {
     this.#hasWoken = false;
     if (!isIdle) {
       for (const call of calls) call();
-      // Each after the promises that this turn has resolved.
+      // Each task runs after the microtasks of this turn.
       for (const task of tasks) this.#clock.soon(task);
     }
     const nowMs = this.#clock.nowMs();
@@ -264,7 +263,7 @@ export class Reactor {
       this.#mustPoll = false;
       return this.#library.symbols.walrus_reactor_sleep(this.#pointer);
     }
-    // Without the runtime's epoll set, the runtime must look at it regularly.
+    // If the runtime's epoll set was not found, make the runtime poll it periodically.
     if (!this.#knowsRuntime && nowMs - this.#wakeupMs > WAIT_MS) this.#mustPoll = true;
     if (this.#mustPoll && !isWakeupPending) {
       this.#next = "bell";
@@ -278,8 +277,8 @@ export class Reactor {
 }
 
 /**
- * The runtime's epoll set: the one that has the bell in it. Workers have others. `threads` is its eventfd, or -1. Returns
- * `null` if it isn't found.
+ * Finds the runtime's epoll set, which is the one that contains the doorbell (workers have their own). `threads` is its
+ * eventfd, or -1. Returns `null` if the set is not found.
  */
 function epollWith(bell: number): { set: number; threads: number } | null {
   try {
@@ -292,12 +291,12 @@ function epollWith(bell: number): { set: number; threads: number } | null {
       return { set: Number(name), threads: Number(threads) };
     }
   } catch {
-    // There is no /proc, or it may not be read.
+    // /proc is missing or not readable.
   }
   return null;
 }
 
-/** What the descriptor is. Empty if it is closed by now. */
+/** Returns the descriptor's link target in /proc, or an empty string if it has been closed. */
 function linkOf(fd: string): string {
   try {
     return Deno.readLinkSync(`/proc/self/fd/${fd}`);

@@ -1,15 +1,14 @@
 /*
- * Commits and reads through io_uring. One call does a whole commit or a whole batch of reads.
+ * Commits and reads through io_uring. One call performs an entire commit or an entire batch of reads.
  *
- * One nonblocking call from Deno does one commit: it writes, waits, syncs, waits, and returns one result. We measured
- * other ways that don't block the event loop, and none was faster for many writes. Short commits go another way
- * (durable_writer.c).
+ * A commit is one nonblocking FFI call from Deno: it writes, waits, syncs, waits, and returns one result. No other
+ * nonblocking design that we measured was faster for many writes. Inline commits use durable_writer.c instead.
  *
- * No function in this file keeps a pointer after it returns, and it returns only when the kernel no longer uses any
- * buffer. A ring serves one call at a time, which its owner in TypeScript ensures.
+ * No function in this file retains a pointer after it returns, and none returns while the kernel still uses a buffer.
+ * A ring serves one call at a time; its TypeScript owner enforces this.
  *
- * Jobs and results are passed in one array of doubles. Doubles hold integers up to 2^53 exactly, which covers offsets
- * and user-space addresses, and JavaScript can fill them without BigInt:
+ * An I/O batch and its result are passed in one array of doubles. Doubles represent integers up to 2^53 exactly, which
+ * covers offsets and user-space addresses, and JavaScript can fill them without BigInt:
  *
  * | doubles | field                                                                             |
  * | ------- | --------------------------------------------------------------------------------- |
@@ -21,12 +20,12 @@
  * |         | after a read, length is the number of bytes not read, beyond the end of the file  |
  * | then    | syncs: one fd each                                                                |
  *
- * How a write is done (each choice was the fastest on ext4):
- * - Whole blocks in aligned memory bypass the page cache. All such writes run in parallel in the ring. Long ones are
- *   split: three pieces of 1 MiB are written and synced in half the time of one piece of 3 MiB.
- * - A long range that begins or ends inside a block is split. Its ends go through the page cache, and the whole blocks
- *   between them are written as above, from an aligned copy if necessary.
- * - Everything else goes through the page cache with plain pwrite. io_uring would pass it to a kernel thread first.
+ * Write strategy (each choice was the fastest on ext4):
+ * - Full blocks in aligned memory bypass the page cache, and all such writes run in parallel in the ring. Large writes
+ *   are split: three 1 MiB chunks are written and synced in half the time of one 3 MiB write.
+ * - A large range that starts or ends inside a block is split. Its partial blocks go through the page cache. The full
+ *   blocks between them are written as above, from an aligned copy if necessary.
+ * - All other writes go through the page cache with pwrite, because io_uring would hand them to a kernel thread.
  */
 #define _GNU_SOURCE
 #include <errno.h>
@@ -45,42 +44,42 @@
 
 #define EXPORT __attribute__((visibility("default")))
 
-/* Increase it with every change that ffi/shim.ts depends on. */
+/* Increment this for every change that ffi/shim.ts depends on. */
 #ifndef WALRUS_SHIM_ABI
 #define WALRUS_SHIM_ABI 10
 #endif
 /*
- * The kernel transfers a little less than 2 GiB in one call (MAX_RW_COUNT), so we stay below that. Tests build with a
- * tiny value, so that every transfer takes many steps.
+ * The kernel transfers slightly less than 2 GiB per call (MAX_RW_COUNT), so we stay below that. Tests build with a tiny
+ * value, so that every transfer takes many steps.
  */
 #ifndef MAX_TRANSFER_BYTES
 #define MAX_TRANSFER_BYTES 0x40000000u
 #endif
-/* Direct writes consist of whole blocks (DIRECT_BLOCK_BYTES in world/disk.ts). */
+/* Alignment of direct writes (DIRECT_BLOCK_BYTES in world/disk.ts). */
 #define BLOCK_BYTES 4096u
 /*
- * From this length on, it is faster to write the whole blocks of a range directly although its ends are partial blocks.
+ * Minimum size at which splitting an unaligned range and writing its full blocks directly is faster.
  */
 #ifndef SPLIT_BYTES_MIN
 #define SPLIT_BYTES_MIN (512u << 10)
 #endif
-/* Slots of aligned memory, to which unaligned blocks are copied. */
+/* Size of each aligned bounce buffer (slot) for blocks in unaligned memory. */
 #ifndef SLOT_BYTES
 #define SLOT_BYTES (1u << 20)
 #endif
 #define SLOTS 8u
 #define CACHE_LINE_BYTES 64u
-/* Blocks that need no copy are written in pieces of this size. */
+/* Chunk size for direct writes that need no bounce buffer. */
 #ifndef DIRECT_PIECE_BYTES
 #define DIRECT_PIECE_BYTES (1u << 20)
 #endif
-/* Tests replace this call with one that fails, like on a file system that can't reserve blocks. */
+/* Tests replace this with a failing call, to simulate a file system without fallocate. */
 #ifndef RESERVE_BLOCKS
 #define RESERVE_BLOCKS fallocate
 #endif
-/* Pause before a retry when the kernel has no memory for a request. */
+/* Backoff before a retry when the kernel has no memory for a request. */
 #define AGAIN_PAUSE_US 200
-/* A request fails after this many EAGAINs in a row. */
+/* Maximum number of consecutive EAGAINs before a request fails. */
 #define AGAIN_LIMIT 5000
 
 enum { HEADER_DOUBLES = 4, TRANSFER_DOUBLES = 5 };
@@ -88,28 +87,28 @@ enum { FD, OFFSET, ADDRESS, LENGTH, DIRECT_FD };
 enum kind { READ, WRITE, SYNC };
 static const int FAILED[] = {[READ] = 3, [WRITE] = 1, [SYNC] = 2};
 
-/* A request to the kernel: a transfer, a part of one, or a sync. */
+/* One kernel request: a transfer, part of a transfer, or a sync. */
 struct piece {
   uint64_t offset;
   uint8_t *at;
   uint64_t left;
   int fd;
-  unsigned index; /* of the transfer or sync that it belongs to */
-  int slot;       /* NO_SLOT: straight from `at`; NEEDS_SLOT; else the slot that holds its copy */
+  unsigned index; /* index of the transfer or sync that it belongs to */
+  int slot;       /* bounce buffer index, NEEDS_SLOT, or NO_SLOT to use `at` directly */
 };
 enum { NO_SLOT = -1, NEEDS_SLOT = -2 };
 
 struct ring {
   struct io_uring uring;
   unsigned entries;
-  unsigned *resume; /* `entries` places for pieces that were short or refused, and must continue */
+  unsigned *resume; /* chunks to resubmit after a short transfer or EAGAIN; capacity is `entries` */
   struct piece *pieces;
   size_t capacity;
-  uint8_t *slots; /* allocated at first use */
+  uint8_t *slots; /* allocated on first use */
   uint32_t free_slots;
 };
 
-/* For program errors, and for failures after which the kernel may still write to our buffers. */
+/* Aborts on a programming error, or on a failure after which the kernel may still write to our buffers. */
 static void die(const char *what, int error) {
   fprintf(stderr, "walrus shim: %s: %s\n", what, strerror(error));
   abort();
@@ -129,7 +128,7 @@ EXPORT void *walrus_ring_open(uint32_t entries, int32_t *error) {
     return NULL;
   }
   ring->resume = resume;
-  ring->entries = entries; /* the kernel may have rounded up, but `resume` has only this size */
+  ring->entries = entries; /* the kernel may round up, but `resume` has only this capacity */
   ring->free_slots = (1u << SLOTS) - 1;
   return ring;
 }
@@ -161,7 +160,7 @@ static unsigned step_bytes(const struct piece *piece) {
   return piece->left > MAX_TRANSFER_BYTES ? MAX_TRANSFER_BYTES : (unsigned)piece->left;
 }
 
-/* Makes room for `more` pieces after the first `count`. */
+/* Ensures capacity for `more` chunks after the first `count`. */
 static int grow_pieces(struct ring *ring, size_t count, size_t more) {
   if (count + more <= ring->capacity) return 1;
   size_t capacity = (count + more) * 2;
@@ -172,7 +171,7 @@ static int grow_pieces(struct ring *ring, size_t count, size_t more) {
   return 1;
 }
 
-/* Copies the rest of a piece to aligned memory. Returns 0 if no slot is free. */
+/* Copies the remainder of a chunk to a bounce buffer. Returns 0 if no slot is free. */
 static int maybe_copy(struct ring *ring, struct piece *piece) {
   if (piece->slot == NEEDS_SLOT) {
     if (ring->free_slots == 0) return 0;
@@ -192,33 +191,33 @@ static void let_go(struct ring *ring, struct piece *piece) {
   piece->slot = NO_SLOT;
 }
 
-/* Processes a step's result. Returns true if the piece is finished or has failed. */
+/* Handles the result of one request. Returns true if the chunk is complete or has failed. */
 static int settle(double *job, struct piece *piece, enum kind kind, int64_t result, unsigned *again) {
   if ((result == -EINTR || result == -EAGAIN) && kind != SYNC && ++*again <= AGAIN_LIMIT) {
     if (result == -EAGAIN) usleep(AGAIN_PAUSE_US);
     return 0;
   }
-  /* Don't retry an interrupted fdatasync: it may have marked pages clean that were not written. */
+  /* Never retry an interrupted fdatasync: it may have marked unwritten pages as clean. */
   if (result < 0) {
     fail(job, kind, (int)-result, piece->index);
     return 1;
   }
   if (kind == SYNC) return 1;
   if (result == 0) {
-    if (kind == WRITE) fail(job, kind, EIO, piece->index); /* it reports success, but wrote nothing */
-    return 1;                                              /* a read: the file ends here */
+    if (kind == WRITE) fail(job, kind, EIO, piece->index); /* reported success, but wrote nothing */
+    return 1;                                              /* for a read: end of file */
   }
   *again = 0;
   advance(piece, (uint64_t)result);
   return piece->left == 0;
 }
 
-/* Does one piece with plain system calls. A ring would add a wake-up, which is about 9 of 95 microseconds. */
+/* Runs one chunk with plain system calls. The ring would add a wakeup, which costs about 9 of 95 microseconds. */
 static void run_one(struct ring *ring, double *job, struct piece *piece, enum kind kind) {
   unsigned again = 0;
   ssize_t result;
   do {
-    if (piece->slot != NO_SLOT) maybe_copy(ring, piece); /* it is the only piece, so a slot is free */
+    if (piece->slot != NO_SLOT) maybe_copy(ring, piece); /* this is the only chunk, so a slot is free */
     void *memory = kind == SYNC ? NULL : memory_of(ring, piece);
     result = kind == SYNC    ? fdatasync(piece->fd)
              : kind == WRITE ? pwrite(piece->fd, memory, step_bytes(piece), (off_t)piece->offset)
@@ -238,8 +237,8 @@ static void prepare(struct ring *ring, const struct piece *piece, enum kind kind
 }
 
 /*
- * Runs the first `count` pieces, as many at a time as the ring holds. After a failure it starts no more pieces, but it
- * waits for those in flight, since the kernel still uses their buffers.
+ * Runs the first `count` chunks, keeping the ring full. After a failure it starts no new chunks, but waits for those in
+ * flight, because the kernel still uses their buffers.
  */
 static void run(struct ring *ring, double *job, size_t count, enum kind kind) {
   struct io_uring *uring = &ring->uring;
@@ -254,7 +253,7 @@ static void run(struct ring *ring, double *job, size_t count, enum kind kind) {
     if (!has_failed(job)) {
       while (resumes > 0) { /* queued + inflight + resumes never exceed the ring's size */
         struct piece *piece = &ring->pieces[ring->resume[--resumes]];
-        if (piece->slot != NO_SLOT) maybe_copy(ring, piece); /* it has kept its slot */
+        if (piece->slot != NO_SLOT) maybe_copy(ring, piece); /* it still owns its slot */
         prepare(ring, piece, kind);
         queued++;
       }
@@ -263,7 +262,7 @@ static void run(struct ring *ring, double *job, size_t count, enum kind kind) {
         if (kind != SYNC && piece->left == 0) continue;
         if (piece->slot != NO_SLOT) {
           if (!maybe_copy(ring, piece)) break;
-          /* Submit it now, so that the device writes it while we copy the next one. */
+          /* Submit now, so that the device writes this chunk while we copy the next one. */
           prepare(ring, piece, kind);
           int submitted = io_uring_submit(uring);
           if (submitted > 0) inflight += (unsigned)submitted;
@@ -276,7 +275,7 @@ static void run(struct ring *ring, double *job, size_t count, enum kind kind) {
     }
     if (queued + inflight == 0) return;
 
-    /* Wait for all of them, or for one if more pieces wait for room. */
+    /* Wait for all requests, or for just one if more chunks are waiting for a ring entry. */
     unsigned wait = next < count && !has_failed(job) ? 1 : queued + inflight;
     int submitted = io_uring_submit_and_wait(uring, wait);
     if (submitted >= 0) {
@@ -284,7 +283,7 @@ static void run(struct ring *ring, double *job, size_t count, enum kind kind) {
       inflight += (unsigned)submitted;
     } else if (submitted == -EAGAIN || submitted == -EBUSY || submitted == -ENOMEM) {
       usleep(AGAIN_PAUSE_US); /* no memory for a request, or completions must be reaped first (below) */
-      if (inflight == 0 && ++again > AGAIN_LIMIT) die("io_uring takes no requests", -submitted);
+      if (inflight == 0 && ++again > AGAIN_LIMIT) die("io_uring is not accepting requests", -submitted);
     } else if (submitted != -EINTR) {
       die("io_uring_enter", -submitted); /* EBADF, EFAULT, EINVAL: a bug in this program */
     }
@@ -304,7 +303,7 @@ static void run(struct ring *ring, double *job, size_t count, enum kind kind) {
   }
 }
 
-/* Adds a range of whole blocks to the pieces. */
+/* Splits a range of full blocks into chunks for direct writes, and appends them. */
 static size_t add_direct(struct ring *ring, double *job, size_t count, struct piece blocks) {
   int is_aligned = (uintptr_t)blocks.at % BLOCK_BYTES == 0;
   uint64_t piece_bytes = is_aligned ? DIRECT_PIECE_BYTES : SLOT_BYTES;
@@ -324,7 +323,7 @@ static size_t add_direct(struct ring *ring, double *job, size_t count, struct pi
   return count;
 }
 
-/* Writes the parts that go through the page cache now, and adds the parts that bypass it to the pieces. */
+/* Performs the buffered parts of a write immediately, and appends the direct parts as chunks. */
 static size_t begin_write(struct ring *ring, double *job, size_t count, struct piece whole, int direct_fd) {
   uint64_t end = whole.offset + whole.left;
   uint64_t from = (whole.offset + BLOCK_BYTES - 1) / BLOCK_BYTES * BLOCK_BYTES;
@@ -356,7 +355,7 @@ static struct piece piece_of(const double *item, unsigned index) {
 
 static void begin(double *job) { job[0] = job[1] = job[2] = 0; }
 
-/* Does all writes completely. If none failed, it then does an fdatasync for each sync. */
+/* Performs all writes. If none failed, calls fdatasync on each sync descriptor. */
 EXPORT void walrus_commit(struct ring *ring, double *job, uint32_t writes, uint32_t syncs) {
   const double *item = job + HEADER_DOUBLES;
   size_t count = 0;
@@ -377,7 +376,7 @@ EXPORT void walrus_commit(struct ring *ring, double *job, uint32_t writes, uint3
   run(ring, job, syncs, SYNC);
 }
 
-/* Does all reads. Afterwards each length is the number of bytes that were beyond the end of the file. */
+/* Performs all reads. On return, each length is the number of bytes that were beyond the end of the file. */
 EXPORT void walrus_read(struct ring *ring, double *job, uint32_t reads) {
   double *items = job + HEADER_DOUBLES;
   begin(job);
@@ -396,8 +395,8 @@ EXPORT void walrus_read(struct ring *ring, double *job, uint32_t reads) {
 }
 
 /*
- * Does the reads in order, until one is not in the page cache. Returns how many are done; the rest are unchanged. This
- * is called synchronously, since it only copies memory and never waits for a device.
+ * Performs the reads in order until one misses the page cache. Returns the number completed; the others are unchanged.
+ * It is called synchronously, because it only copies memory and never waits for a device.
  */
 EXPORT uint32_t walrus_read_cached(double *job, uint32_t reads) {
   begin(job);
@@ -405,7 +404,7 @@ EXPORT uint32_t walrus_read_cached(double *job, uint32_t reads) {
     double *item = job + HEADER_DOUBLES + (size_t)index * TRANSFER_DOUBLES;
     struct iovec into = {(void *)(uintptr_t)item[ADDRESS], (size_t)item[LENGTH]};
     ssize_t result = preadv2((int)item[FD], &into, 1, (off_t)item[OFFSET], RWF_NOWAIT);
-    /* A short read: either the file or the cached part ends here. The ring will find out. */
+    /* A short read means end of file or a partial cache miss. The ring read will determine which. */
     if (result < 0 || (size_t)result < into.iov_len) return index;
     item[LENGTH] = 0;
   }
@@ -413,8 +412,8 @@ EXPORT uint32_t walrus_read_cached(double *job, uint32_t reads) {
 }
 
 /*
- * Copies to memory that the disk has read, past the processor's caches. A virtual disk reads with another processor, which
- * then has those cache lines, and a usual store must wait until it gives each of them up: 64 KiB take 14 µs instead of 3.
+ * Copies with non-temporal stores, for targets that the disk has recently read. A virtual disk reads on another CPU,
+ * which then holds those cache lines. Ordinary stores must invalidate each of them: 64 KiB takes 14 µs instead of 3.
  */
 EXPORT void walrus_copy_uncached(uint8_t *target, uint32_t at, const uint8_t *source, uint32_t length) {
   uint8_t *to = target + at;
@@ -426,15 +425,15 @@ EXPORT void walrus_copy_uncached(uint8_t *target, uint32_t at, const uint8_t *so
   for (; length - done >= sizeof(__m128i); done += sizeof(__m128i)) {
     _mm_stream_si128((__m128i *)(to + done), _mm_loadu_si128((const __m128i *)(source + done)));
   }
-  _mm_sfence(); /* otherwise the disk might not see these stores */
+  _mm_sfence(); /* makes the stores visible to the disk */
 #endif
   memcpy(to + done, source + done, length - done);
 }
 
-/* From now on a write that reaches `ulimit -f` fails with EFBIG instead of ending the process. */
+/* Makes writes that exceed `ulimit -f` fail with EFBIG instead of killing the process. */
 EXPORT void walrus_survive_size_limit(void) { signal(SIGXFSZ, SIG_IGN); }
 
-/* Reserves blocks and extends the file. Returns 0 or an errno (EOPNOTSUPP: the file system can't do it). */
+/* Allocates blocks and extends the file. Returns 0 or an errno (EOPNOTSUPP if the file system lacks support). */
 EXPORT int32_t walrus_fallocate(int32_t fd, double offset, double length) {
   int result;
   do {

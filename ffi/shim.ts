@@ -1,5 +1,5 @@
 /**
- * The shim's bindings. Each `openShim` call loads the library and returns a separate `Shim`.
+ * Bindings for the native shim. Each `openShim` call loads the library and returns a separate `Shim`.
  *
  * @module
  */
@@ -11,11 +11,11 @@ import { DurableWriter } from "./durable_writer.ts";
 import { Job } from "./job.ts";
 import { type Library, SHIM_ABI, SYMBOLS } from "./shim_symbols.ts";
 
-/** An io_uring. It runs one job at a time, which is asserted. */
+/** Owns one io_uring. Runs one I/O batch at a time. */
 export class Ring {
   readonly #library: Library;
   #pointer: Deno.PointerValue;
-  /** The running job. This reference keeps its memory alive while the kernel uses it. */
+  /** The in-flight batch. The reference keeps its memory alive while the kernel uses it. */
   #running: Job | null = null;
 
   constructor(library: Library, pointer: Deno.PointerValue) {
@@ -23,14 +23,14 @@ export class Ring {
     this.#pointer = pointer;
   }
 
-  /** Does the job's writes, then its syncs. Check `job.failure()` afterwards. */
+  /** Performs the batch's writes, then its syncs. The caller must check `job.failure()` afterwards. */
   async commit(job: Job): Promise<void> {
     this.#start(job);
     await this.#library.symbols.walrus_commit(this.#pointer, job.doubles, job.transfers, job.syncs);
     this.#running = null;
   }
 
-  /** Does the job's reads. Check `job.failure()` and `job.remaining(i)` afterwards. */
+  /** Performs the batch's reads. The caller must check `job.failure()` and `job.remaining(i)` afterwards. */
   async read(job: Job): Promise<void> {
     this.#start(job);
     await this.#library.symbols.walrus_read(this.#pointer, job.doubles, job.transfers);
@@ -38,24 +38,24 @@ export class Ring {
   }
 
   close(): void {
-    assert(this.#running === null, "a ring is idle when it is closed");
+    assert(this.#running === null, "the ring must be idle when it is closed");
     if (this.#pointer !== null) this.#library.symbols.walrus_ring_close(this.#pointer);
     this.#pointer = null;
   }
 
   #start(job: Job): void {
-    assert(this.#pointer !== null, "a ring is open while it is used");
-    assert(this.#running === null, "a ring runs one job at a time");
+    assert(this.#pointer !== null, "the ring must be open");
+    assert(this.#running === null, "only one batch may be in flight per ring");
     this.#running = job;
   }
 }
 
-/** The loaded shim. */
+/** Owns the loaded library, and wraps its disk and checksum functions. */
 export class Shim {
-  /** The shared object that was loaded. */
+  /** Path of the loaded shared object. */
   readonly path: string;
   readonly #library: Library;
-  /** A call into an unloaded library would crash the process, so we assert this. */
+  /** Checked by assertions, because a call into an unloaded library would crash the process. */
   #isOpen = true;
   readonly #addresses = new WeakMap<ArrayBufferLike, number>();
 
@@ -65,15 +65,15 @@ export class Shim {
   }
 
   /**
-   * CRC-32C of `bytes[start, end)`, continued from `seed` (0 at the start). Uses the processor's instruction if it has
-   * one. This is a bound function, so it can be passed as a value.
+   * Returns the CRC-32C of `bytes[start, end)`, continuing from `seed` (initially 0). Uses the CPU's CRC instruction if
+   * available. This is a bound function, so it can be passed as a value.
    */
   readonly crc32c = (bytes: Uint8Array, start: number, end: number, seed: number): number => {
     this.#check(bytes, start, end);
     return this.#library.symbols.walrus_crc32c(bytes as Uint8Array<ArrayBuffer>, start, end, seed);
   };
 
-  /** The same with the shim's tables. For tests, and for processors without the instruction. */
+  /** Table-driven variant of {@link crc32c}, for tests and for CPUs without the instruction. */
   readonly crc32cSoftware = (
     bytes: Uint8Array,
     start: number,
@@ -89,7 +89,7 @@ export class Shim {
     );
   };
 
-  /** Opens a ring for `entries` requests at once, or returns why the kernel refuses it. */
+  /** Opens a ring with `entries` submission slots, or returns the reason why the kernel rejected it. */
   openRing(entries: number): { ok: true; ring: Ring } | { ok: false; reason: string } {
     const errno = new Int32Array(1);
     const pointer = this.#library.symbols.walrus_ring_open(entries, errno);
@@ -97,41 +97,41 @@ export class Shim {
     return { ok: false, reason: explainRefusal(errnoName(errno[0]!)) };
   }
 
-  /** Opens a writer for short commits; `null` if the kernel has no io_uring, or an old one. */
+  /** Opens a writer for inline commits. Returns `null` if io_uring is unavailable or too old. */
   openWriter(): DurableWriter | null {
     const result = new Int32Array(1);
     const pointer = this.#library.symbols.walrus_writer_open(result);
     return pointer === null ? null : new DurableWriter(this.#library, { pointer, fd: result[0]! });
   }
 
-  /** An empty job for this shim's rings. */
+  /** Creates an empty I/O batch for this shim's rings. */
   newJob(capacity?: number): Job {
     return new Job((buffer) => this.#addressOf(buffer), capacity);
   }
 
   /**
-   * Does the job's reads on this thread if the page cache has all their bytes. Returns true if all reads are done. If
-   * it returns false, fill the job again and pass it to a ring.
+   * Performs the batch's reads on this thread, from the page cache only. Returns true if all reads completed. Otherwise
+   * the caller must refill the batch and pass it to a ring.
    */
   readCached(job: Job): boolean {
     return this.#library.symbols.walrus_read_cached(job.doubles, job.transfers) === job.transfers;
   }
 
-  /** Zeroed, garbage-collected memory that starts at a multiple of `alignmentBytes`. */
+  /** Allocates a zeroed, garbage-collected buffer that is aligned to `alignmentBytes`. */
   newAlignedBuffer(lengthBytes: number, alignmentBytes: number): Uint8Array<ArrayBuffer> {
     const whole = new ArrayBuffer(lengthBytes + alignmentBytes);
     const skip = (alignmentBytes - this.#addressOf(whole) % alignmentBytes) % alignmentBytes;
     return new Uint8Array(whole, skip, lengthBytes);
   }
 
-  /** Like `target.set(source, at)`, but past the processor's caches. They must not overlap. */
+  /** Like `target.set(source, at)`, but bypasses the CPU caches. The ranges must not overlap. */
   copyUncached(target: Uint8Array, at: number, source: Uint8Array): void {
     this.#check(target, at, at + source.length);
     const { walrus_copy_uncached: copy } = this.#library.symbols;
     copy(target as Uint8Array<ArrayBuffer>, at, source as Uint8Array<ArrayBuffer>, source.length);
   }
 
-  /** Reserves blocks for `[offset, offset + length)` of a file, and extends the file if it is shorter. */
+  /** Allocates blocks for `[offset, offset + length)` of a file, and extends the file if necessary. */
   async reserve(
     fd: number,
     offset: number,
@@ -141,27 +141,27 @@ export class Shim {
     return errno === 0 ? { ok: true } : { ok: false, error: errnoName(errno) };
   }
 
-  /** From now on a write that reaches `ulimit -f` fails with EFBIG instead of ending the process. */
+  /** Makes writes that exceed `ulimit -f` fail with EFBIG instead of killing the process. */
   surviveSizeLimit(): void {
     this.#library.symbols.walrus_survive_size_limit();
   }
 
-  /** Unloads the library. Close its rings first. Any later use is an assertion error. */
+  /** Unloads the library. Its rings must be closed first. Any later use fails an assertion. */
   close(): void {
-    assert(this.#isOpen, "the shim is closed once");
+    assert(this.#isOpen, "the shim must not be closed twice");
     this.#isOpen = false;
     this.#library.close();
   }
 
   #check(bytes: Uint8Array, start: number, end: number): void {
-    assert(this.#isOpen, "the shim is open while it is used");
+    assert(this.#isOpen, "the shim must be open");
     assert(
       start >= 0 && start <= end && asU32(end) <= bytes.length,
-      "a range lies inside its bytes",
+      "the range must be within its buffer",
     );
   }
 
-  /** Caches the address: an `ArrayBuffer` never moves, and looking it up is slow. */
+  /** Returns the buffer's address. It is cached, because the lookup is slow and an `ArrayBuffer` never moves. */
   #addressOf(buffer: ArrayBufferLike): number {
     let address = this.#addresses.get(buffer);
     if (address === undefined) {
@@ -173,7 +173,7 @@ export class Shim {
   }
 }
 
-/** The errno's name in C, like `EIO`. */
+/** Returns the symbolic name of an errno, such as `EIO`. */
 export function errnoName(errno: number): string {
   try {
     return getSystemErrorName(-errno) ?? `errno ${errno}`;
@@ -182,13 +182,12 @@ export function errnoName(errno: number): string {
   }
 }
 
-/** The shim, or why it is not available. */
+/** The shim, or the reason why it is unavailable. */
 export type OpenShimResult = { ok: true; shim: Shim } | { ok: false; reason: string };
 
 /**
- * Loads the prebuilt shim at `path` or in the environment variable `WALRUS_SHIM`. Without either, it uses the shim that
- * `buildShim` built from the source beside this file, or builds it now (this takes less than a second). A built shim
- * that can't be loaded is built again.
+ * Loads the prebuilt shim at `path` or `$WALRUS_SHIM`. If neither is set, loads the output of `buildShim`, and builds
+ * it first if necessary (this takes less than a second). A previous build that fails to load is rebuilt.
  */
 export async function openShim(options: { path?: string } = {}): Promise<OpenShimResult> {
   const prebuilt = options.path ?? prebuiltPath();
@@ -214,14 +213,14 @@ function tryLoad(path: string): Library | Error {
 function open(path: string, library: Library | Error): OpenShimResult {
   if (library instanceof Error) {
     const reason = library.message.replace(/^(Could not open library: )+/, "");
-    return { ok: false, reason: `the shim can't be loaded: ${reason}` };
+    return { ok: false, reason: `failed to load the shim: ${reason}` };
   }
   const abi = library.symbols.walrus_abi();
   if (abi !== SHIM_ABI) {
     library.close();
     return {
       ok: false,
-      reason: `the shim ${path} is for another version (${abi}, need ${SHIM_ABI})`,
+      reason: `the shim ${path} has ABI version ${abi}, expected ${SHIM_ABI}`,
     };
   }
   return { ok: true, shim: new Shim(path, library) };
@@ -238,10 +237,10 @@ function prebuiltPath(): string | undefined {
 function explainRefusal(error: string): string {
   switch (error) {
     case "EPERM":
-      return "io_uring is forbidden here (EPERM: a container's seccomp profile or kernel.io_uring_disabled)";
+      return "io_uring is not permitted (EPERM: check the container's seccomp profile and kernel.io_uring_disabled)";
     case "ENOSYS":
-      return "this kernel has no io_uring (ENOSYS)";
+      return "this kernel does not support io_uring (ENOSYS)";
     default:
-      return `io_uring can't be set up (${error})`;
+      return `failed to set up io_uring (${error})`;
   }
 }

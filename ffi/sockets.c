@@ -1,6 +1,6 @@
 /*
- * TCP without the runtime: each function is one system call, or a few (native_network.ts, native_connection.ts). They
- * don't block, except to look up a host. A negative result is an errno.
+ * TCP calls for native_network.ts and native_connection.ts, bypassing the runtime. Each function makes one or a few
+ * system calls. Only host name resolution blocks. A negative result is an errno.
  */
 #define _GNU_SOURCE
 #include <arpa/inet.h>
@@ -17,10 +17,10 @@
 
 #define EXPORT __attribute__((visibility("default")))
 #define BACKLOG 4096
-/* The system takes no more while so many bytes wait for the other side to have room. Without this it holds 4 MB for each
- * client that reads nothing, which counts as memory of the node's container. Bytes in flight don't count (tcp(7)). */
+/* Limit of unsent bytes per socket (TCP_NOTSENT_LOWAT); bytes in flight don't count. Without it, the kernel buffers
+ * 4 MB for each client that stops reading, and charges that memory to the node's container. */
 #define UNSENT_BYTES_MAX (256 * 1024)
-/* getaddrinfo's errors are returned as this plus the error, which is negative, too. */
+/* A getaddrinfo error, which is negative, is returned added to this base. */
 #define UNKNOWN_HOST (-10000)
 
 static uint16_t *port_of(const struct sockaddr_storage *address) {
@@ -32,7 +32,7 @@ static socklen_t length_of(const struct sockaddr_storage *address) {
   return address->ss_family == AF_INET6 ? sizeof(struct sockaddr_in6) : sizeof(struct sockaddr_in);
 }
 
-/* Stores the address as text, `[HOST]:PORT` or `HOST:PORT`, with a zero at the end. */
+/* Formats the address as a NUL-terminated string, `[HOST]:PORT` or `HOST:PORT`. */
 static void write_address(const struct sockaddr_storage *address, char *text) {
   char host[INET6_ADDRSTRLEN] = "";
   int is_long = address->ss_family == AF_INET6;
@@ -65,8 +65,8 @@ static void set_options(int fd, int32_t keep_alive_seconds) {
 }
 
 /*
- * Stores up to `most` addresses of a host, and returns how many it has stored. An errno or an error of getaddrinfo is
- * returned as a negative number.
+ * Resolves a host name. Stores up to `most` addresses and returns their number, or a negative errno or getaddrinfo
+ * error.
  */
 EXPORT int32_t walrus_find(const char *host, int32_t port, struct sockaddr_storage *addresses, int32_t most) {
   struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *found;
@@ -82,7 +82,7 @@ EXPORT int32_t walrus_find(const char *host, int32_t port, struct sockaddr_stora
   return count;
 }
 
-/* Returns a socket that listens there, and its port in *port. */
+/* Returns a listening socket, and stores the bound port in *port. */
 EXPORT int32_t walrus_listen(const char *host, int32_t *port, int32_t keep_alive_seconds) {
   struct sockaddr_storage address;
   int32_t found = walrus_find(host, *port, &address, 1);
@@ -104,8 +104,8 @@ EXPORT int32_t walrus_listen(const char *host, int32_t *port, int32_t keep_alive
 }
 
 /*
- * Starts to connect to an address of walrus_find, and returns the socket. It is writable when that has succeeded or
- * failed.
+ * Starts connecting to an address from walrus_find, and returns the socket. It becomes writable when the attempt has
+ * succeeded or failed.
  */
 EXPORT int32_t walrus_connect(const struct sockaddr_storage *address, char *remote, int32_t keep_alive_seconds) {
   int fd = socket(address->ss_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
@@ -120,7 +120,7 @@ EXPORT int32_t walrus_connect(const struct sockaddr_storage *address, char *remo
   return fd;
 }
 
-/* Returns the errno of a failed connect as a negative number. */
+/* Returns the negative errno of a failed connect, or 0. */
 EXPORT int32_t walrus_socket_error(int32_t fd) {
   int error = 0;
   socklen_t length = sizeof error;
@@ -128,8 +128,8 @@ EXPORT int32_t walrus_socket_error(int32_t fd) {
 }
 
 /*
- * Returns a connected socket, and the other side's address in `remote`. ECONNABORTED: the other side has reset the
- * connection before we accepted it.
+ * Returns a connected socket, and stores the peer's address in `remote`. Returns -ECONNABORTED if the peer reset the
+ * connection before it was accepted.
  */
 EXPORT int32_t walrus_accept(int32_t fd, char *remote) {
   struct sockaddr_storage address;
@@ -147,7 +147,7 @@ EXPORT int32_t walrus_accept(int32_t fd, char *remote) {
   return accepted;
 }
 
-/* Returns how many bytes it has received; 0 at the end of the stream. */
+/* Returns the number of bytes received, or 0 at end of stream. */
 EXPORT int32_t walrus_receive(int32_t fd, uint8_t *into, uint32_t length) {
   ssize_t count;
   do count = recv(fd, into, length, MSG_DONTWAIT);
@@ -156,8 +156,8 @@ EXPORT int32_t walrus_receive(int32_t fd, uint8_t *into, uint32_t length) {
 }
 
 /*
- * Returns how many bytes the system has taken: all, unless it has no more room. It tries until it is told so (EAGAIN),
- * since only then epoll reports when there is room again.
+ * Returns the number of bytes that the kernel accepted. Sends until it is done or gets EAGAIN, because edge-triggered
+ * epoll reports writability only after EAGAIN.
  */
 EXPORT int32_t walrus_send(int32_t fd, const uint8_t *bytes, uint32_t length) {
   uint32_t sent = 0;
@@ -170,8 +170,8 @@ EXPORT int32_t walrus_send(int32_t fd, const uint8_t *bytes, uint32_t length) {
 }
 
 /*
- * One call of sendmsg(2), in which the socket may get up to `unsent_max` unsent bytes. Returns how many bytes the system has
- * taken, or 0: `walrus_send` tells what is wrong.
+ * Calls sendmsg(2) once, allowing up to `unsent_max` unsent bytes. Returns the number of bytes that the kernel accepted,
+ * or 0 on error. A later `walrus_send` reports the error.
  */
 EXPORT int32_t walrus_send_parts(int32_t fd, struct iovec *parts, uint32_t count, int32_t unsent_max) {
   struct msghdr message = {.msg_iov = parts, .msg_iovlen = count};
@@ -181,11 +181,11 @@ EXPORT int32_t walrus_send_parts(int32_t fd, struct iovec *parts, uint32_t count
   return sent < 0 ? 0 : (int32_t)sent;
 }
 
-/* Returns how many bytes the system holds and has not sent yet. */
+/* Returns the number of unsent bytes in the socket buffer. */
 EXPORT int32_t walrus_unsent(int32_t fd) {
   struct sockaddr_storage address;
   socklen_t length = sizeof address;
-  /* After a reset it has dropped them, but still counts them. */
+  /* After a reset, the kernel has dropped the bytes but still counts them. */
   if (getpeername(fd, (struct sockaddr *)&address, &length) < 0) return 0;
   int bytes;
   return ioctl(fd, SIOCOUTQNSD, &bytes) < 0 ? -errno : bytes;

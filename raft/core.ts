@@ -1,7 +1,7 @@
 /**
- * The Raft core as a value machine. Inputs are calls like `tick`, `step` and `propose`. `takeReady` returns what the
- * caller has to do. The core does no I/O, reads no clock and uses no promises. The same inputs and random numbers
- * always give the same outputs.
+ * The Raft core: a deterministic state machine. Its inputs are calls such as `tick`, `step` and `propose`. `takeReady`
+ * returns the work for the caller. The core does no I/O, reads no clock and uses no promises. The same inputs and
+ * random numbers always produce the same outputs.
  *
  * @module
  */
@@ -31,28 +31,28 @@ import {
   handleAppendReply,
   handleHeartbeatReply,
   maybeCommit,
-  maybeHandOver,
+  maybeSendTimeoutNow,
 } from "./replication.ts";
 import { handleSnapshotChunk, handleSnapshotReply, tickSnapshots } from "./snapshot_transfer.ts";
 
-/** Options of a core. */
+/** Options of {@link RaftCore}. */
 export interface CoreOptions {
-  /** 1 to 4294967295. */
+  /** Node id, from 1 to 4294967295. */
   readonly id: number;
-  /** For election timeouts. */
+  /** Randomizes election timeouts. */
   readonly random: Random;
-  /** The state on disk. */
+  /** The state recovered from disk. */
   readonly restored: RestoredState;
-  /** Missing limits are taken from {@link DEFAULT_LIMITS}. */
+  /** Overrides of {@link DEFAULT_LIMITS}. */
   readonly limits?: Partial<CoreLimits>;
 }
 
-/** Where the proposed commands are in the log, or why they were refused. */
+/** The index and term of the first proposed command, or the reason for rejecting the proposal. */
 export type Proposal =
   | { readonly ok: true; readonly firstIndex: number; readonly term: number }
   | { readonly ok: false; readonly reason: "notLeader" | "transferring" | "tooLarge" | "busy" };
 
-/** The first state of a new group: one committed entry with the voters. It must be the same on all first nodes. */
+/** Initial state of a new group: one committed entry that lists the voters. It must be identical on all of them. */
 export function bootstrapState(voters: readonly number[]): RestoredState {
   return {
     hardState: { term: 1, vote: NO_NODE, committed: 1 },
@@ -66,18 +66,18 @@ export function bootstrapState(voters: readonly number[]): RestoredState {
   };
 }
 
-/** The first state of a node that waits to be added to a group. */
+/** Initial state of a node that waits to be added to a group. */
 export const EMPTY_STATE: RestoredState = {
   hardState: { term: 0, vote: NO_NODE, committed: 0 },
   snapshot: null,
   entries: [],
 };
 
-/** One member of a Raft group, without effects. See the top of this file. */
+/** The protocol state of one group member. It has no side effects: `RaftNode` drives it and performs the I/O. */
 export class RaftCore {
   readonly #state: CoreState;
   #saved: HardState;
-  /** The last pre-vote of each voter that came during a lease. To answer it later is as if the network had been slow. */
+  /** The last pre-vote request from each voter that was ignored during a lease. Handling it later is a safe delay. */
   readonly #ignoredPreVotes = new Map<number, Message>();
 
   constructor(options: CoreOptions) {
@@ -90,11 +90,11 @@ export class RaftCore {
     this.#saved = options.restored.hardState;
   }
 
-  /** The core's whole state. Read it, but never change it. */
+  /** The core's internal state. Callers must not modify it. */
   get state(): Readonly<CoreState> {
     return this.#state;
   }
-  /** Its role in the current term. */
+  /** This node's role in the current term. */
   get role(): Role {
     return this.#state.role;
   }
@@ -102,16 +102,16 @@ export class RaftCore {
   get term(): number {
     return this.#state.term;
   }
-  /** The known leader, or `null`. */
+  /** The current leader's id, or `null` if it is unknown. */
   get leader(): number | null {
     return this.#state.leader === NO_NODE ? null : this.#state.leader;
   }
 
-  /** Call this at regular intervals. */
+  /** Advances the logical clock by one tick. Call it at a fixed interval. */
   tick(): void {
     const state = this.#state;
     if (state.role !== "leader") return tickElection(state);
-    // If the successor has not taken over by now, give up and accept proposals again (thesis §3.10).
+    // Abort a leadership transfer after one election timeout, and accept proposals again (thesis §3.10).
     if (++state.transferElapsed >= state.limits.electionTicks) state.transferee = NO_NODE;
     if (++state.electionElapsed >= state.limits.electionTicks) {
       state.electionElapsed = 0;
@@ -131,8 +131,9 @@ export class RaftCore {
   }
 
   /**
-   * This node has its own reason to think that the process of node `id` has ended. If that one leads, it gives up the lease,
-   * and answers the pre-votes that it has ignored: their senders may have noticed it a moment earlier. Returns whether it led.
+   * Reports that the process of node `id` appears to be down. If that node is the leader, this node drops the lease and
+   * handles the pre-votes that it ignored, because their senders may have detected the failure first. Returns whether
+   * `id` was the leader.
    */
   clearLeader(id: number): boolean {
     const state = this.#state;
@@ -149,15 +150,15 @@ export class RaftCore {
     const state = this.#state;
     if (message.to !== state.id || message.from === state.id) return;
     if (message.term > state.term) {
-      if (!this.#meetNewTerm(message)) return;
+      if (!this.#handleHigherTerm(message)) return;
     } else if (message.term < state.term) {
       return this.#replyToOldTerm(message);
     }
     this.#dispatch(message);
   }
 
-  /** Handles a newer term. Returns whether the message itself should be handled. */
-  #meetNewTerm(message: Message): boolean {
+  /** Handles a higher term. Returns whether the message itself should be processed. */
+  #handleHigherTerm(message: Message): boolean {
     const state = this.#state;
     switch (message.type) {
       case "VoteRequest":
@@ -170,7 +171,7 @@ export class RaftCore {
         state.becomeFollower(message.term, NO_NODE);
         return true;
       case "VoteReply":
-        // A granted pre-vote contains the next term, in which no node is yet.
+        // A granted pre-vote carries the next term, which no node has entered yet.
         if (message.preVote && message.granted) return message.term === state.term + 1;
         state.becomeFollower(message.term, NO_NODE);
         return true;
@@ -191,8 +192,8 @@ export class RaftCore {
       case "AppendRequest":
       case "Heartbeat":
       case "SnapshotChunk":
-        // The sender is an old leader, or this node raised its term while it was cut off. The leader must learn about
-        // the newer term. Otherwise this node could never rejoin: nodes with a lease ignore its vote requests.
+        // The sender is a stale leader, or this node raised its term while it was isolated. Send the higher term to the
+        // leader. Otherwise this node could never rejoin, because nodes with a lease ignore its vote requests.
         return state.send({
           type: "AppendReply",
           to: message.from,
@@ -202,11 +203,11 @@ export class RaftCore {
           hintTerm: 0,
         });
       case "VoteRequest":
-        // This only tells the newer term. By now the sender may ask for votes in that term: a refusal would count there,
-        // so this is one that a candidate ignores.
+        // This reply only reports the higher term. The sender may already be a candidate in that term, where a real
+        // rejection would count. So reject a pre-vote instead, which a candidate ignores.
         return state.send({ type: "VoteReply", to: message.from, preVote: true, granted: false });
       case "ReadReply":
-        // An index that an old leader confirmed as committed is still committed.
+        // An index that a former leader confirmed as committed is still committed.
         return this.#grantRead(message.requestId, message.index);
       default:
         return;
@@ -252,10 +253,10 @@ export class RaftCore {
     }
   }
 
-  /** Follows the leader of this term. Returns false if this node leads the term itself. */
+  /** Follows the leader of the current term. Returns false if this node is that leader. */
   #follow(leader: number): boolean {
     const state = this.#state;
-    // Raft excludes two leaders in one term. The likely cause is a node id that is used twice.
+    // Raft allows only one leader per term. The likely cause is a duplicate node id.
     if (state.role === "leader") return false;
     if (state.role !== "follower" || state.leader !== leader) {
       state.becomeFollower(state.term, leader);
@@ -268,7 +269,7 @@ export class RaftCore {
     this.#state.readGrants.push({ requestId, index });
   }
 
-  /** Appends all commands, or none. Only the leader accepts them. */
+  /** Appends the commands atomically. Only the leader accepts proposals. */
   propose(commands: readonly Uint8Array[]): Proposal {
     const state = this.#state;
     if (state.role !== "leader") return { ok: false, reason: "notLeader" };
@@ -286,7 +287,7 @@ export class RaftCore {
       entries.push(entry);
       bytes += entryBytes(entry);
     }
-    // If nothing else is uncommitted, accept even a batch above the limit. Otherwise it could never be accepted.
+    // If nothing else is uncommitted, accept a batch that exceeds the limit. Otherwise it could never be accepted.
     if (
       state.uncommittedBytes > 0 &&
       state.uncommittedBytes + bytes > state.limits.uncommittedBytes
@@ -299,10 +300,10 @@ export class RaftCore {
     return { ok: true, firstIndex, term: state.term };
   }
 
-  /** On the leader: starts a membership change. Returns the index of its entry, or why it was refused. */
+  /** Leader only: starts a membership change. Returns the index of its entry, or the reason for rejecting it. */
   changeMembership(change: MembershipChange): ChangeResult {
     if (this.#state.role !== "leader") {
-      return { ok: false, reason: "this node does not lead", mayRetry: false };
+      return { ok: false, reason: "this node is not the leader", mayRetry: false };
     }
     if (this.#state.transferee !== NO_NODE) {
       return { ok: false, reason: "leadership is being transferred", mayRetry: true };
@@ -310,22 +311,21 @@ export class RaftCore {
     return proposeChange(this.#state, change);
   }
 
-  /** On the leader: lets voter `to` take over, within one election timeout. Returns why it can't, or `null`. */
+  /** Leader only: transfers leadership to voter `to` within one election timeout. Returns an error, or `null`. */
   transferLeadership(to: number): string | null {
     const state = this.#state;
-    if (state.role !== "leader") return "this node does not lead";
+    if (state.role !== "leader") return "this node is not the leader";
     if (to === state.id) return null;
     if (!state.config.voters.includes(to)) return `node ${to} is not a voter`;
     if (to === state.transferee) return null;
-    // Repeated requests must neither extend the transfer, during which proposals are refused, nor delay the quorum
-    // check.
+    // A repeated request must not extend the transfer, which blocks proposals, or delay the quorum check.
     if (state.transferee === NO_NODE) state.transferElapsed = 0;
     state.transferee = to;
-    maybeHandOver(state);
+    maybeSendTimeoutNow(state);
     return null;
   }
 
-  /** Requests a read index. The result comes in a later `Ready`, but may get lost. Then call this again. */
+  /** Requests a read index. The result arrives in a later `Ready`. The request can be lost, so the caller retries. */
   readIndex(requestId: number): boolean {
     const state = this.#state;
     if (state.role === "leader") return handleRead(state, { from: state.id, requestId });
@@ -352,7 +352,7 @@ export class RaftCore {
     };
   }
 
-  /** Call this when a write is durable. */
+  /** Reports that a write is durable. */
   onPersisted(completion: Completion): void {
     const state = this.#state;
     if (completion.term !== state.term) return;
@@ -361,7 +361,7 @@ export class RaftCore {
     else if (state.role === "leader") maybeCommit(state);
   }
 
-  /** Returns what the caller has to do now. Call it until it returns `null`. */
+  /** Returns the pending work. Call it until it returns `null`. */
   takeReady(): Ready | null {
     const state = this.#state;
     if (state.role === "leader") flushAppends(state);
@@ -383,12 +383,12 @@ export class RaftCore {
   #takePersist(): Persist | null {
     const state = this.#state;
     const { log } = state;
-    const entries = log.handOut();
+    const entries = log.takeUnsubmitted();
     const unsaved = state.snapshotToPersist;
     state.snapshotToPersist = null;
     const isNewTermOrVote = state.term !== this.#saved.term || state.vote !== this.#saved.vote;
     if (!isNewTermOrVote && entries.length === 0 && unsaved === null) return null;
-    // The committed index is written along with other changes. It doesn't need a sync of its own.
+    // The commit index is written along with other changes. It never needs a separate sync.
     const isNew = isNewTermOrVote || log.committed !== this.#saved.committed;
     if (isNew) {
       this.#saved = { term: state.term, vote: state.vote, committed: log.committed };

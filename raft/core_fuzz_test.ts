@@ -28,7 +28,7 @@ function of<T extends Message["type"]>(type: T, fields: object): fc.Arbitrary<Me
 const append = of("AppendRequest", {
   prevIndex: number,
   prevTerm: fc.nat(2),
-  // Raft has no defence against a member that reports a wrong committed index.
+  // Raft does not tolerate a member that reports a false commit index.
   committed: fc.constant(0),
   entries: fc.constant([]),
 });
@@ -85,7 +85,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 1, arbitrary: fc.constant({ wins: true as const }) },
 );
 
-/** Processes the core's output. Unless `isSynced`, its writes stay unfinished. */
+/** Processes the core's output. Unless `isSynced` is set, its writes stay pending. */
 function drain(core: RaftCore, isSynced: boolean): void {
   for (let ready = core.takeReady(); ready !== null; ready = core.takeReady()) {
     if (ready.persist !== null && isSynced) core.onPersisted(ready.persist.completion);
@@ -94,7 +94,7 @@ function drain(core: RaftCore, isSynced: boolean): void {
   }
 }
 
-/** Makes the core win an election with node 2's vote. With random messages alone it would almost never lead. */
+/** Makes the core win an election with node 2's vote. Random messages alone would almost never make it leader. */
 function win(core: RaftCore): void {
   core.campaign();
   for (const preVote of [true, false]) {

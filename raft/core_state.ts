@@ -1,7 +1,6 @@
 /**
- * The state of one node's core, and the operations that all its parts share: sending, changing role, appending. The
- * other files (election.ts, replication.ts …) handle the messages, as functions of this state. core.ts has the public
- * interface.
+ * The state of the Raft core, and the shared operations on it: sending, changing role and appending. The message
+ * handlers (election.ts, replication.ts and others) are functions of this state. core.ts has the public interface.
  *
  * @module
  */
@@ -21,26 +20,26 @@ import type { HardState, Message, ReadGrant, Snapshot } from "./messages.ts";
 import { Progress } from "./progress.ts";
 import { entryBytes, RaftLog } from "./raft_log.ts";
 
-/** A node's role in its term. A `preCandidate` asks whether it would win an election. */
+/** A node's role in its term. A `preCandidate` uses pre-votes to check whether it would win an election. */
 export type Role = "follower" | "preCandidate" | "candidate" | "leader";
 
-/** The longest election timeout is 2^4 times the normal one. */
+/** The election timeout backs off to at most 2^4 times its base value. */
 const ELECTION_DOUBLINGS_MAX = 4;
 
 /** Means "no node" where a node id is expected. */
 export const NO_NODE = 0;
 
-/** The state that a node finds on its disk. */
+/** The state that a node recovers from disk. */
 export interface RestoredState {
-  /** Term, vote and known committed index. */
+  /** Term, vote and commit index. */
   readonly hardState: HardState;
-  /** The last snapshot, taken or installed. */
+  /** The latest snapshot, taken locally or installed from a leader. */
   readonly snapshot: Snapshot | null;
   /** Consecutive entries that follow the snapshot, or start at 1. */
   readonly entries: readonly Entry[];
 }
 
-/** A read that waits until a quorum has confirmed the leader. */
+/** A read that waits for a quorum to confirm leadership. */
 export interface PendingRead {
   readonly from: number;
   readonly requestId: number;
@@ -49,13 +48,13 @@ export interface PendingRead {
   readonly round: number;
 }
 
-/** A snapshot that is being received in pieces. */
+/** A partially received snapshot. */
 export interface IncomingSnapshot {
   readonly leaderTerm: number;
   readonly index: number;
   readonly indexTerm: number;
   readonly totalBytes: number;
-  readonly pieces: Uint8Array[];
+  readonly chunks: Uint8Array[];
   receivedBytes: number;
 }
 
@@ -74,36 +73,36 @@ export class CoreState {
 
   readonly log: RaftLog;
   readonly configs: ConfigHistory;
-  /** The last snapshot, taken or installed here. Followers that are too far behind get it. */
+  /** The latest snapshot, taken locally or installed. The leader sends it to followers that are too far behind. */
   snapshot: Snapshot | null;
 
   /** Ticks since the last message from the leader. On the leader: ticks since the last quorum check. */
   electionElapsed = 0;
   heartbeatElapsed = 0;
   electionTimeout = 0;
-  /** How many elections this node has started since it last knew a leader. */
+  /** Number of elections that this node has started since it last had a leader. */
   #elections = 0;
-  /** Answers in the current election. */
+  /** Votes received in the current election, by node id. */
   votes = new Map<number, boolean>();
-  /** The old leader requested the current election. */
+  /** Whether a leadership transfer started the current election. */
   transferElection = false;
 
-  /** On the leader: the progress of every other member. */
+  /** Leader only: the replication progress of every other member. */
   progress = new Map<number, Progress>();
-  /** On the leader: the chosen next leader. Proposals are refused during the transfer. */
+  /** Leader only: the target of the leadership transfer. Proposals are rejected during the transfer. */
   transferee = NO_NODE;
   /** Ticks since the transfer started. */
   transferElapsed = 0;
-  /** On the leader: bytes of uncommitted entries. */
+  /** Leader only: total size of the uncommitted entries. */
   uncommittedBytes = 0;
-  /** On the leader: the last heartbeat round. */
+  /** Leader only: the latest heartbeat round. */
   round = 0;
-  /** On the leader: the last heartbeat round that a quorum has answered. */
+  /** Leader only: the latest heartbeat round that a quorum has acknowledged. */
   quorumRound = 0;
-  /** The members whose answers did that. */
-  quickest: number[] = [];
+  /** The members whose replies formed the quorum for `quorumRound`. */
+  fastestPeers: number[] = [];
   pendingReads: PendingRead[] = [];
-  /** Reads that arrived before this leader committed an entry of its own. */
+  /** Reads that arrived before this leader committed an entry in its term. */
   earlyReads: { from: number; requestId: number }[] = [];
 
   incoming: IncomingSnapshot | null = null;
@@ -139,10 +138,10 @@ export class CoreState {
       { index: base.index, config: snapshot?.config ?? EMPTY_CONFIGURATION },
       entries,
     );
-    assert(this.log.lastTerm <= this.term, "no entry has a later term than the node");
+    assert(this.log.lastTerm <= this.term, "no entry's term exceeds the current term");
     this.resetElectionTimer();
-    // The first timeout is shorter, so that a whole cluster that starts gets a leader quickly. This does no harm if
-    // only one node restarts, because of pre-votes.
+    // The first timeout is shorter, so that a cluster elects a leader quickly at startup. Pre-votes keep a single
+    // restarted node from disrupting the cluster.
     this.electionTimeout = Math.max(
       this.limits.heartbeatTicks + 1,
       this.electionTimeout - this.limits.electionTicks + 1,
@@ -154,30 +153,30 @@ export class CoreState {
   }
 
   /**
-   * Whether this node may start elections: it must be a voter in any configuration that may still apply. Looking only
-   * at the last one is not enough (thesis §4.2.2):
+   * Whether this node may start elections. It must be a voter in some configuration that may still apply. Checking
+   * only the latest configuration is not enough (thesis §4.2.2):
    *
-   * 1. A leader removes itself. It appends the final configuration without it, and is then cut off.
-   * 2. The others still have the joint configuration, for which they need its vote.
-   * 3. It can't vote for them, since its log is longer. So if it did not campaign, no node could win.
+   * 1. A leader removes itself. It appends the final configuration, which excludes it, and is then isolated.
+   * 2. The other nodes still use the joint configuration, in which they need its vote.
+   * 3. It cannot vote for them, because its log is longer. Unless it campaigns, no node can win.
    */
   get electable(): boolean {
     return this.configs.since(this.log.committed).some((config) => isVoter(config, this.id));
   }
 
-  /** Sends with the next `Ready`. Only for messages that promise nothing about this node's disk. */
+  /** Queues a message for the next `Ready`. Only for messages that do not depend on durable state. */
   send(message: Unsent<Message>): void {
     this.messages.push({ ...message, from: this.id, term: message.term ?? this.term } as Message);
   }
 
-  /** Sends when all earlier changes are durable. For votes, and for acknowledgements of entries. */
+  /** Queues a message to be sent once all earlier changes are durable. Used for votes and append acknowledgements. */
   sendWhenDurable(message: Unsent<Message>): void {
     this.messagesWhenDurable.push(
       { ...message, from: this.id, term: message.term ?? this.term } as Message,
     );
   }
 
-  /** Acknowledges all entries up to `index` to the leader, when they are durable. */
+  /** Acknowledges all entries up to `index` to the leader once they are durable. */
   acknowledge(to: number, index: number): void {
     this.sendWhenDurable({
       type: "AppendReply",
@@ -191,7 +190,7 @@ export class CoreState {
 
   /** `leader` is {@link NO_NODE} if it is unknown. */
   becomeFollower(term: number, leader: number): void {
-    assert(term >= this.term, "terms never go back");
+    assert(term >= this.term, "the term never decreases");
     if (term > this.term) {
       this.term = term;
       this.vote = NO_NODE;
@@ -226,9 +225,9 @@ export class CoreState {
     for (let i = this.log.committed + 1; i <= this.log.lastIndex; i++) {
       this.uncommittedBytes += entryBytes(this.log.entryAt(i)!);
     }
-    this.followConfig();
-    // A leader can commit older entries only together with one of its own term (thesis §6.4).
-    this.appendOwn("noop", new Uint8Array(0));
+    this.syncProgress();
+    // A leader can commit entries of earlier terms only by committing one of its own term (thesis §6.4).
+    this.appendAsLeader("noop", new Uint8Array(0));
   }
 
   #leaveRole(): void {
@@ -241,15 +240,15 @@ export class CoreState {
     this.transferee = NO_NODE;
     this.round = 0;
     this.quorumRound = 0;
-    this.quickest = [];
-    // Readers ask again if they get no answer.
+    this.fastestPeers = [];
+    // Readers retry requests that get no reply.
     this.pendingReads = [];
     this.earlyReads = [];
   }
 
   /**
-   * Starts a new random timeout (thesis §3.4). It doubles from the second failed election on. Votes must be durable
-   * before they count, so with disks that take longer than a fixed timeout, no node would ever win.
+   * Starts a new randomized timeout (thesis §3.4). From the second failed election on, the timeout doubles. Votes count
+   * only once they are durable, so with a fixed timeout and slow disks no node would ever win.
    */
   resetElectionTimer(): void {
     const doublings = Math.min(Math.max(this.#elections - 1, 0), ELECTION_DOUBLINGS_MAX);
@@ -258,8 +257,8 @@ export class CoreState {
     this.electionTimeout = ticks + this.#random.below(ticks);
   }
 
-  /** On the leader: appends one entry. */
-  appendOwn(kind: EntryKind, data: Uint8Array): Entry {
+  /** Leader only: appends one entry. */
+  appendAsLeader(kind: EntryKind, data: Uint8Array): Entry {
     const entry: Entry = { index: this.log.lastIndex + 1, term: this.term, kind, data };
     this.uncommittedBytes += entryBytes(entry);
     this.appendEntries([entry]);
@@ -270,7 +269,7 @@ export class CoreState {
     this.log.append(entries);
     let changed = false;
     for (const entry of entries) if (this.configs.onAppend(entry)) changed = true;
-    if (changed) this.followConfig();
+    if (changed) this.syncProgress();
   }
 
   truncateFrom(index: number): void {
@@ -278,8 +277,8 @@ export class CoreState {
     this.configs.onTruncate(index);
   }
 
-  /** On the leader: updates `progress` to contain exactly the other members. */
-  followConfig(): void {
+  /** Leader only: updates `progress` to contain exactly the other members. */
+  syncProgress(): void {
     if (this.role !== "leader") return;
     for (const id of this.progress.keys()) {
       if (!isMember(this.config, id)) this.progress.delete(id);
@@ -297,7 +296,7 @@ export class CoreState {
     }
   }
 
-  /** On the leader: the last entry that is durable on a member, which may be this node. */
+  /** Leader only: the index of the last entry that is durable on a member, which may be this node. */
   matchOf(id: number): number {
     return id === this.id ? this.log.stable : this.progress.get(id)?.match ?? 0;
   }

@@ -1,13 +1,13 @@
 /**
- * A Raft node's state on disk, in the log `raft/log` of storage. Nothing in it is ever overwritten.
+ * The persistent state of a Raft node, stored in the append-only log `raft/log`.
  *
- * Each `Persist` of the core is one append and so one frame: either all of it survives a crash or nothing. A snapshot
- * that is too large for one append is written before it, in pieces that have no effect without the marker.
+ * Each `Persist` from the core is one append, and therefore one frame, so it is atomic across crashes. A snapshot that
+ * is too large for one append is written first, in chunks. The chunks take effect only with the snapshot marker.
  *
- * Each record is 1 byte, its place in {@link RECORDS} from 1 on, and its fields.
+ * A record is a 1-byte type (its 1-based index in {@link RECORDS}), followed by its fields.
  *
- * After a snapshot the log is trimmed up to the snapshot's first piece, or up to the first entry that is still needed
- * if that comes earlier. A hard state record always follows a marker, so there is always one left.
+ * After a snapshot, the log is trimmed up to the snapshot's first chunk or the first retained entry, whichever comes
+ * first. A hard state record follows every marker, so trimming never removes the last one.
  *
  * @module
  */
@@ -45,22 +45,22 @@ import { CONFIGURATION, configurationOf } from "./membership.ts";
 import { ENTRY_KINDS } from "./message_codec.ts";
 import type { HardState, Persist, Snapshot } from "./messages.ts";
 
-/** All that is left of a record. */
+/** The remaining bytes of a record. */
 const REST: Field<Uint8Array> = {
   write: (out, value) => out.raw(value),
   read: (from) => from.rest().slice(),
 };
 
 const RECORDS = {
-  /** It replaces the entry with its index, and removes all later ones. */
+  /** Replaces the entry at the same index, and removes all later entries. */
   entry: struct<Entry>({ kind: oneOf(ENTRY_KINDS), index: u64, term: u64, data: REST }),
-  /** `vote`: 0 for none. */
+  /** `vote` is 0 if the node has not voted. */
   hardState: struct<HardState>({ term: u64, vote: u32, committed: u64 }),
-  /** Part of the snapshot at `index`. `offset` 0 starts a new one. */
-  piece: struct({ index: u64, offset: u64, data: REST }),
+  /** A chunk of the snapshot at `index`. `offset` 0 starts a new snapshot. */
+  chunk: struct({ index: u64, offset: u64, data: REST }),
   /**
-   * The pieces before it are a complete snapshot. `installed`: it came from a leader, so all entries before this record are
-   * void.
+   * Marks the preceding chunks as a complete snapshot. If `installed` is set, the snapshot came from a leader and
+   * invalidates all entries before this record.
    */
   marker: struct({
     installed: bool,
@@ -73,20 +73,20 @@ const RECORDS = {
 type RecordType = keyof typeof RECORDS;
 type FieldsOf<T extends RecordType> = ReturnType<typeof RECORDS[T]["read"]>;
 const TYPES = Object.keys(RECORDS) as RecordType[];
-/** The first byte of a marker. */
+/** The type byte of a snapshot marker. */
 export const RECORD_SNAPSHOT_MARKER: number = TYPES.indexOf("marker") + 1;
 
-/** The log's name in the store. */
+/** Name of the Raft log in the log store. */
 export const RAFT_LOG_NAME = "raft/log";
-/** Size of a snapshot piece, and roughly of the largest append. */
+/** Size of a snapshot chunk, and approximately that of the largest append. */
 const SNAPSHOT_RECORD_BYTES = 512 * 1024;
-/** How long to wait before a retry if the disk is full. */
+/** Backoff before retrying a write on a full disk. */
 const FULL_DISK_RETRY_MS = 500;
 const READ_BYTES = 4 * 1024 * 1024;
 
 /** One `Persist` that is being written. */
-interface Job {
-  /** Appended in this order. The last one contains the `Persist` itself, the others snapshot pieces. */
+interface PendingWrite {
+  /** The batches to append, in order. The last one contains the `Persist` itself, and the others snapshot chunks. */
   readonly batches: readonly RecordBatch[];
   readonly persist: Persist;
   /** Index of the first entry's record in the last batch. */
@@ -95,20 +95,20 @@ interface Job {
   reject(error: unknown): void;
 }
 
-/** Writes what the core wants to persist, and restores it after a restart. */
+/** Persists the core's hard state, entries and snapshots for `RaftNode`, and recovers them after a restart. */
 export class DurableRaftLog {
   readonly #log: Log;
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #builder = new RecordBatchBuilder(64 * 1024);
   readonly #writer = new ByteWriter(64 * 1024);
-  /** Jobs that are not durable yet, in order. They are written again if the disk was full. */
-  #jobs: Job[] = [];
+  /** Writes that are not yet durable, in order. They are retried after a disk-full error. */
+  #pendingWrites: PendingWrite[] = [];
   #retry: Timer | null = null;
-  /** Counts the retries. Each job of an attempt fails separately, and some failures arrive after the next retry. */
+  /** Current attempt number. Each write of an attempt fails separately, possibly after the next attempt started. */
   #attempt = 0;
   #savingSnapshots = 0;
-  /** The log's end after the last written job. */
+  /** The log's end position after the last write. */
   #endPosition = 0;
   #closed = false;
   /** The position of each entry in the log: `#positions[i]` is for entry `#firstIndex + i`. */
@@ -122,38 +122,37 @@ export class DurableRaftLog {
   }
 
   /**
-   * Opens the Raft log in the store, or creates it (`state: null`).
+   * Opens the Raft log, or creates it and returns `state: null`.
    *
-   * @throws {RaftLogCorruptError} if the log is damaged or invalid.
+   * @throws {RaftLogCorruptError} if the log is corrupt or invalid.
    */
   static async open(
     store: LogStore,
     options: { clock: Clock; logger: Logger },
   ): Promise<{ log: DurableRaftLog; state: RestoredState | null }> {
     const log = store.get(RAFT_LOG_NAME) ?? store.create(RAFT_LOG_NAME, { durability: "each" });
-    // We check `damage`, not `certain`: a torn tail makes a log uncertain, too. Every power loss during a write leaves
-    // one.
-    // It was never acknowledged and is dropped, so that a group can continue after all its members lost power.
+    // Check `damage`, not `certain`: a torn tail also makes a log uncertain, and any power loss during a write leaves
+    // one. That tail was never acknowledged. Dropping it lets a group continue after all of its members lost power.
     if (log.damage.length > 0) {
       throw new RaftLogCorruptError(
-        `The Raft log on disk is damaged, so this node may have forgotten a vote. ${preserveDirectoryAdvice()}`,
+        `The Raft log on disk is corrupt, so this node may have lost a vote. ${preserveDirectoryAdvice()}`,
       );
     }
     const durable = new DurableRaftLog(log, options);
     return { log: durable, state: await durable.#recover() };
   }
 
-  /** How many records the log has. */
+  /** Number of records in the log. */
   get records(): number {
     return this.#log.endPosition - this.#log.startPosition;
   }
 
-  /** A snapshot is not durable yet. No other may be taken until then, or a long-full disk would fill up the memory. */
+  /** Whether a snapshot is not yet durable. Take no other until it is, or a full disk would exhaust memory. */
   get isSavingSnapshot(): boolean {
     return this.#savingSnapshots > 0;
   }
 
-  /** Writes the first state of a new group to an empty log. */
+  /** Writes the initial state of a new group to an empty log. */
   begin(state: RestoredState): Promise<void> {
     assert(this.#log.endPosition === 0 && state.snapshot === null, "a new group's log is empty");
     const last = state.entries[state.entries.length - 1]!;
@@ -167,17 +166,17 @@ export class DurableRaftLog {
 
   /**
    * Resolves when `persist` and all earlier writes are durable. Retries while the disk is full. Any other error is
-   * final.
+   * fatal.
    *
    * @throws {StoreFailedError | LogClosedError}
    */
   persist(persist: Persist): Promise<void> {
     if (this.#closed) return Promise.reject(new LogClosedError("The Raft log is closed."));
     return new Promise((resolve, reject) => {
-      const job = { ...this.#encode(persist), persist, resolve, reject };
-      this.#jobs.push(job);
+      const pending = { ...this.#encode(persist), persist, resolve, reject };
+      this.#pendingWrites.push(pending);
       if (persist.snapshot !== null) this.#savingSnapshots++;
-      if (this.#retry === null) this.#write(job);
+      if (this.#retry === null) this.#write(pending);
     });
   }
 
@@ -193,12 +192,12 @@ export class DurableRaftLog {
     const builder = this.#builder;
     builder.clear();
     if (persist.snapshot !== null) {
-      for (const piece of this.#snapshotRecordsOf(persist.snapshot.snapshot)) {
-        if (builder.lengthBytes > 0 && builder.lengthBytes + piece.length > SNAPSHOT_RECORD_BYTES) {
+      for (const chunk of this.#snapshotRecordsOf(persist.snapshot.snapshot)) {
+        if (builder.lengthBytes > 0 && builder.lengthBytes + chunk.length > SNAPSHOT_RECORD_BYTES) {
           batches.push(builder.copy());
           builder.clear();
         }
-        builder.add(piece);
+        builder.add(chunk);
       }
       const { installed, snapshot: { data, ...snapshot } } = persist.snapshot;
       builder.add(this.#record("marker", { ...snapshot, installed, totalBytes: data.length }));
@@ -210,27 +209,27 @@ export class DurableRaftLog {
     return { batches, firstEntryRecord };
   }
 
-  #write(job: Job): void {
+  #write(pending: PendingWrite): void {
     const start = this.#log.endPosition;
     const attempt = this.#attempt;
-    // The log has become shorter. So a full disk has rejected earlier jobs, and their failures will arrive soon. If we
-    // wrote this job now, it could become durable without the earlier ones.
+    // If the log has shrunk, earlier writes hit a full disk and their failures have not been reported yet. Skip this
+    // write, or it could become durable without them.
     if (start < this.#endPosition) return;
-    // Append all of them without waiting. They become durable in order.
-    const appends = job.batches.map((batch) => this.#log.append(batch));
+    // Append all batches without waiting. They become durable in order.
+    const appends = pending.batches.map((batch) => this.#log.append(batch));
     const lastStart = start +
-      job.batches.slice(0, -1).reduce((sum, batch) => sum + batch.count, 0);
-    this.#notePositions(job, lastStart + job.firstEntryRecord);
-    const trimTo = this.#trimPosition(job, start);
+      pending.batches.slice(0, -1).reduce((sum, batch) => sum + batch.count, 0);
+    this.#recordPositions(pending, lastStart + pending.firstEntryRecord);
+    const trimTo = this.#trimPosition(pending, start);
     this.#endPosition = this.#log.endPosition;
     Promise.all(appends).then(
-      () => this.#onDurable(job, trimTo),
+      () => this.#onDurable(pending, trimTo),
       (error) => this.#onFailed(error, attempt),
     ).catch((error) => this.#fail(error));
   }
 
-  #notePositions(job: Job, firstEntryPosition: number): void {
-    const { entries, snapshot } = job.persist;
+  #recordPositions(pending: PendingWrite, firstEntryPosition: number): void {
+    const { entries, snapshot } = pending.persist;
     const first = entries[0]?.index ?? 0;
     if (snapshot?.installed || (first > 0 && first < this.#firstIndex)) this.#positions = [];
     if (entries.length === 0) return;
@@ -240,12 +239,12 @@ export class DurableRaftLog {
   }
 
   /**
-   * The position up to which the log can be trimmed when the job's snapshot is durable. We compute it when the job is
-   * written, not when it is durable: later jobs may replace entries in `#positions`, but if those jobs never become
-   * durable, the old entries are still needed.
+   * Returns the position up to which the log can be trimmed once this write's snapshot is durable. It is computed when
+   * the write is issued, not when it completes. Later writes may replace entries in `#positions`, and the old entries
+   * are still needed if those writes never become durable.
    */
-  #trimPosition(job: Job, snapshotPosition: number): number {
-    const { snapshot } = job.persist;
+  #trimPosition(pending: PendingWrite, snapshotPosition: number): number {
+    const { snapshot } = pending.persist;
     if (snapshot === null) return 0;
     const drop = Math.min(
       Math.max(snapshot.keepFrom - this.#firstIndex, 0),
@@ -256,55 +255,55 @@ export class DurableRaftLog {
     return Math.min(snapshotPosition, this.#positions[0] ?? snapshotPosition);
   }
 
-  #onDurable(job: Job, trimTo: number): void {
+  #onDurable(pending: PendingWrite, trimTo: number): void {
     if (this.#closed) return;
-    assert(this.#jobs[0] === job, "writes become durable in order");
-    this.#jobs.shift();
-    if (job.persist.snapshot !== null) this.#savingSnapshots--;
+    assert(this.#pendingWrites[0] === pending, "writes become durable in order");
+    this.#pendingWrites.shift();
+    if (pending.persist.snapshot !== null) this.#savingSnapshots--;
     // The snapshot is durable, so the entries that it covers can be removed.
     if (trimTo > this.#log.startPosition) {
       this.#log.trimHead(trimTo).catch((error) => {
-        this.#logger.log("warn", "raft log: trimming failed", { error: String(error) });
+        this.#logger.log("warn", "raft log: failed to trim", { error: String(error) });
       });
     }
-    job.resolve();
+    pending.resolve();
   }
 
   #onFailed(error: unknown, attempt: number): void {
     if (this.#closed || this.#retry !== null) return;
     if (!(error instanceof DiskFullError)) return this.#fail(error);
-    // A late failure of an earlier attempt. Its jobs are being written again already.
+    // Ignore a late failure from an earlier attempt. Its writes are already being retried.
     if (attempt !== this.#attempt) return;
-    // The store has rejected everything that was not durable, so all jobs are written again, in order.
-    this.#logger.log("warn", "raft log: the disk is full, will retry", {
+    // The store has rejected everything that was not durable, so retry all pending writes in order.
+    this.#logger.log("warn", "raft log: disk is full; retrying", {
       retryMs: FULL_DISK_RETRY_MS,
-      waiting: this.#jobs.length,
+      waiting: this.#pendingWrites.length,
     });
     this.#retry = this.#clock.after(FULL_DISK_RETRY_MS, () => {
       this.#retry = null;
       this.#attempt++;
       this.#endPosition = 0;
-      for (const job of [...this.#jobs]) this.#write(job);
+      for (const pending of [...this.#pendingWrites]) this.#write(pending);
     });
   }
 
   #fail(error: unknown): void {
-    const jobs = this.#jobs;
-    this.#jobs = [];
+    const pendingWrites = this.#pendingWrites;
+    this.#pendingWrites = [];
     this.#closed = true;
-    for (const job of jobs) job.reject(error);
+    for (const pending of pendingWrites) pending.reject(error);
   }
 
   *#snapshotRecordsOf({ data, index }: Snapshot): Generator<Uint8Array> {
     for (let offset = 0; offset === 0 || offset < data.length; offset += SNAPSHOT_RECORD_BYTES) {
-      const piece = data.subarray(offset, offset + SNAPSHOT_RECORD_BYTES);
-      yield this.#record("piece", { index, offset, data: piece });
+      const chunk = data.subarray(offset, offset + SNAPSHOT_RECORD_BYTES);
+      yield this.#record("chunk", { index, offset, data: chunk });
     }
   }
 
   #record<T extends RecordType>(type: T, fields: FieldsOf<T>): Uint8Array {
     const writer = this.#writer.clear().u8(TYPES.indexOf(type) + 1);
-    // Unchecked cast: TypeScript can't relate a tag to the fields of that tag.
+    // Unchecked cast: TypeScript cannot correlate a tag with its fields.
     RECORDS[type].write(writer, fields as never);
     return writer.view;
   }
@@ -339,8 +338,8 @@ export class DurableRaftLog {
 }
 
 /**
- * Writes the log of a new group whose state machine begins with `snapshot`. The store has no Raft log yet. By default `id` is
- * the only voter. All `voters` must begin with the same snapshot.
+ * Creates the log of a new group whose state machine starts from `snapshot`. The store must not have a Raft log yet.
+ * By default, `id` is the only voter. All `voters` must start from the same snapshot.
  */
 export async function beginWithSnapshot(
   store: LogStore,
@@ -368,7 +367,7 @@ class DurableReplay {
   #hardState: HardState | null = null;
   #snapshot: Snapshot | null = null;
   #entries: { entry: Entry; position: number }[] = [];
-  #pieces: { index: number; bytes: number; data: Uint8Array[] } | null = null;
+  #chunks: { index: number; bytes: number; data: Uint8Array[] } | null = null;
 
   get firstIndex(): number {
     return this.#entries[0]?.entry.index ?? (this.#snapshot?.index ?? 0) + 1;
@@ -384,16 +383,16 @@ class DurableReplay {
     const type = reader.u8();
     if (type === 1) this.#onEntry(RECORDS.entry.read(reader), position);
     else if (type === 2) this.#hardState = RECORDS.hardState.read(reader);
-    else if (type === 3) this.#onPiece(RECORDS.piece.read(reader));
+    else if (type === 3) this.#onChunk(RECORDS.chunk.read(reader));
     else if (type === 4) this.#onMarker(RECORDS.marker.read(reader));
-    else throw new MalformedError(`record type ${type}`);
+    else throw new MalformedError(`unknown record type ${type}`);
   }
 
   #onEntry(entry: Entry, position: number): void {
     const { index } = entry;
     const first = this.#entries[0]?.entry.index;
-    // Remove the entries that it replaces. If its index is below the first one, that is all of them: the log's
-    // beginning was trimmed.
+    // Remove the entries that this one replaces. If the head of the log was trimmed, its index can be below the first
+    // entry's, and it replaces all of them.
     if (first !== undefined) {
       this.#entries.length = Math.min(this.#entries.length, Math.max(0, index - first));
     }
@@ -404,31 +403,31 @@ class DurableReplay {
     this.#entries.push({ entry, position });
   }
 
-  #onPiece({ data, index, offset }: FieldsOf<"piece">): void {
-    if (offset === 0) this.#pieces = { index, bytes: 0, data: [] };
-    const pieces = this.#pieces;
-    // The beginning of this snapshot was trimmed. A later snapshot follows.
-    if (pieces === null || pieces.index !== index || pieces.bytes !== offset) {
-      this.#pieces = null;
+  #onChunk({ data, index, offset }: FieldsOf<"chunk">): void {
+    if (offset === 0) this.#chunks = { index, bytes: 0, data: [] };
+    const chunks = this.#chunks;
+    // The start of this snapshot was trimmed. A later snapshot follows.
+    if (chunks === null || chunks.index !== index || chunks.bytes !== offset) {
+      this.#chunks = null;
       return;
     }
-    pieces.data.push(data);
-    pieces.bytes += data.length;
+    chunks.data.push(data);
+    chunks.bytes += data.length;
   }
 
   #onMarker({ config, index, installed, term, totalBytes }: FieldsOf<"marker">): void {
-    const pieces = this.#pieces;
-    this.#pieces = null;
+    const chunks = this.#chunks;
+    this.#chunks = null;
     if (installed) this.#entries = [];
-    if (pieces === null || pieces.index !== index || pieces.bytes !== totalBytes) {
+    if (chunks === null || chunks.index !== index || chunks.bytes !== totalBytes) {
       // Part of this snapshot was trimmed. A later one must follow, which finish() checks.
       this.#snapshot = null;
       return;
     }
-    this.#snapshot = { index, term, config, data: concatBytes(pieces.data) };
+    this.#snapshot = { index, term, config, data: concatBytes(chunks.data) };
   }
 
-  /** Returns the state, or `null` if the log was empty. @throws {RaftLogCorruptError} if parts are missing. */
+  /** Returns the state, or `null` for an empty log. @throws {RaftLogCorruptError} if records are missing. */
   finish(): RestoredState | null {
     const snapshot = this.#snapshot;
     const base = snapshot?.index ?? 0;
@@ -436,13 +435,13 @@ class DurableReplay {
     const entries = this.#entries.map(({ entry }) => entry);
     if (entries.length > 0 && entries[0]!.index !== base + 1) {
       throw new RaftLogCorruptError(
-        `The Raft log begins at entry ${
+        `The Raft log starts at entry ${
           entries[0]!.index
         }, but its snapshot ends at ${base}. ${preserveDirectoryAdvice()}`,
       );
     }
     if (this.#hardState === null) {
-      // The very first write was torn.
+      // The first write was torn.
       if (entries.length === 0 && snapshot === null) return null;
       throw new RaftLogCorruptError("The Raft log has entries but no term.");
     }

@@ -14,7 +14,7 @@ import type { Persist } from "./messages.ts";
 import { applyPersist } from "../tests/sim/raft/mod.ts";
 import { MemoryLogStore } from "../tests/helpers/raft/mod.ts";
 
-/** Something that the core may write next. */
+/** A write that the core may issue next. */
 type Step =
   | { kind: "append"; count: number; size: number }
   | { kind: "conflict"; back: number; count: number }
@@ -35,7 +35,7 @@ class Writer {
   state: RestoredState = EMPTY_STATE;
   #term = 1;
   #salt = 0;
-  /** Like a core, it keeps some entries before a snapshot for followers that lag. */
+  /** Like the core, the model retains some entries before a snapshot for lagging followers. */
   #keepFrom = 1;
 
   /** After a restart, a core has only the entries after the snapshot. */
@@ -175,7 +175,7 @@ Deno.test("DurableRaftLog trims the log after a snapshot, up to the entries that
   assert.deepEqual(await reopen(store), writer.state);
 });
 
-Deno.test("DurableRaftLog writes a large snapshot in pieces", async () => {
+Deno.test("DurableRaftLog writes a large snapshot in chunks", async () => {
   const { store, log, writer } = await emptyLog();
   await log.persist(writer.next({ kind: "append", count: 3, size: 10 }));
   await log.persist(writer.next({ kind: "install", ahead: 5, size: 3_000_000 }));
@@ -183,7 +183,7 @@ Deno.test("DurableRaftLog writes a large snapshot in pieces", async () => {
   assert.deepEqual(await reopen(store), writer.state);
 });
 
-Deno.test("DurableRaftLog ignores snapshot pieces without their marker", async () => {
+Deno.test("DurableRaftLog ignores snapshot chunks without their marker", async () => {
   const { store, log, writer } = await emptyLog();
   await log.persist(writer.next({ kind: "append", count: 3, size: 10 }));
   const before = writer.state;
@@ -197,7 +197,7 @@ Deno.test("DurableRaftLog ignores snapshot pieces without their marker", async (
   assert.deepEqual(await reopen(store), before);
 });
 
-Deno.test("DurableRaftLog retries writes after a full disk, and keeps their order", async () => {
+Deno.test("DurableRaftLog retries writes in order after a disk-full error", async () => {
   const clock = new SimClock();
   const store = new MemoryLogStore();
   store.manual = true;
@@ -248,7 +248,7 @@ Deno.test("DurableRaftLog ignores a late failure of an earlier attempt", async (
   assert.deepEqual(await reopen(store), writer.state);
 });
 
-Deno.test("DurableRaftLog.open() refuses unknown records and a damaged log", async () => {
+Deno.test("DurableRaftLog.open() rejects unknown records and a corrupt log", async () => {
   const store = new MemoryLogStore();
   const { log } = await DurableRaftLog.open(store.asLogStore(), world);
   await log.persist(new Writer().next({ kind: "append", count: 1, size: 10 }));
@@ -262,7 +262,7 @@ Deno.test("DurableRaftLog.open() refuses unknown records and a damaged log", asy
   await assert.rejects(reopen(store), RaftLogCorruptError);
 });
 
-Deno.test("DurableRaftLog on the real store keeps acknowledged writes after power losses", async () => {
+Deno.test("DurableRaftLog on the real store preserves acknowledged writes across power losses", async () => {
   const budget = { what: "simulated Raft logs", atLeast: 3, seconds: 2 };
   for (const seed of withinTime(seedsFrom(0), budget)) {
     const random = new SeededRandom(`durable ${seed}`);
@@ -282,7 +282,7 @@ Deno.test("DurableRaftLog on the real store keeps acknowledged writes after powe
       const at = history.findIndex((state, i) => i >= acknowledged && isEqual(state, found));
       assert.ok(
         at >= acknowledged,
-        `seed ${seed} life ${life}: not a state since the acknowledged one`,
+        `seed ${seed} life ${life}: the recovered state lacks acknowledged writes`,
       );
       history.length = at + 1;
       writer.state = found;

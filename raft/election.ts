@@ -1,6 +1,6 @@
 /**
- * Elections: timeouts, pre-votes (thesis §9.6), votes (§3.4, §3.6.1), and the lease that protects a working leader
- * (§4.2.3, §6.2).
+ * Elections: timeouts, pre-votes (thesis §9.6), votes (§3.4, §3.6.1), and the lease that protects a healthy leader
+ * from disruption (§4.2.3, §6.2).
  *
  * @module
  */
@@ -10,14 +10,14 @@ import { isVoter, members } from "./membership.ts";
 import type { VoteReply, VoteRequest } from "./messages.ts";
 import { voteResult } from "./quorum.ts";
 
-/** Kinds of elections: `preVote` asks first, `real` asks for votes, `transfer` was requested by the leader. */
+/** The kind of campaign: a pre-vote, a real election, or an election for a leadership transfer. */
 export type Campaign = "preVote" | "real" | "transfer";
 
-/** One tick of a node that does not lead. */
+/** Advances the election timer of a follower or candidate. */
 export function tickElection(state: CoreState): void {
   state.electionElapsed++;
   if (state.electionElapsed >= state.electionTimeout) return onTimeout(state);
-  // Repeat requests until they are answered (§3.4). They may get lost, or a node may still hold the old leader's lease.
+  // Resend requests that have no reply (§3.4). They can be lost, or ignored under the old leader's lease.
   if (state.role !== "follower" && state.electionElapsed % state.limits.heartbeatTicks === 0) {
     requestVotes(state);
   }
@@ -26,7 +26,7 @@ export function tickElection(state: CoreState): void {
 function onTimeout(state: CoreState): void {
   if (state.electable) return campaign(state, "preVote");
   state.resetElectionTimer();
-  // No message came from the leader for a whole timeout, so we don't know who leads.
+  // No message arrived from the leader for a full timeout, so the leader is now unknown.
   state.leader = NO_NODE;
 }
 
@@ -36,12 +36,12 @@ export function campaign(state: CoreState, kind: Campaign): void {
   state.transferElection = kind === "transfer";
   requestVotes(state);
   if (kind !== "preVote") return;
-  // The own pre-vote counts immediately. The own vote counts when it is durable (onOwnVoteDurable).
+  // A node's own pre-vote counts immediately. Its own vote counts once it is durable (onOwnVoteDurable).
   state.votes.set(state.id, true);
   maybeWin(state);
 }
 
-/** Sends requests to all voters that have not answered in the current election. */
+/** Sends vote requests to all voters that have not replied in the current election. */
 function requestVotes(state: CoreState): void {
   const preVote = state.role === "preCandidate";
   for (const id of members(state.config)) {
@@ -55,10 +55,10 @@ function requestVotes(state: CoreState): void {
       lastIndex: state.log.lastIndex,
       lastTerm: state.log.lastTerm,
     };
-    // Real requests are sent only when the log is durable. Otherwise this could happen:
-    // 1. This node asks for votes in term 5 with a log of ten entries, but two of them are not durable yet.
+    // Send real vote requests only once the log is durable. Otherwise this could happen:
+    // 1. This node requests votes in term 5 with a log of ten entries, two of which are not yet durable.
     // 2. It crashes and restarts in term 4 with eight entries.
-    // 3. It campaigns for term 5 again, and gets the votes that were meant for the log of ten entries.
+    // 3. It campaigns for term 5 again, and receives the votes that were granted to the log of ten entries.
     if (preVote) state.send(request);
     else state.sendWhenDurable(request);
   }
@@ -71,33 +71,33 @@ export function onOwnVoteDurable(state: CoreState): void {
 }
 
 /**
- * Whether to ignore a vote request because there is a working leader. Otherwise a node that was removed or cut off
- * could depose a leader that all other nodes can reach (thesis §4.2.3).
+ * Whether to ignore a vote request because the leader is healthy. Otherwise a removed or isolated node could depose a
+ * leader that all other nodes can reach (thesis §4.2.3).
  */
 export function isLeaseHeld(state: CoreState, request: VoteRequest): boolean {
   if (request.transfer || state.leader === NO_NODE) return false;
   // A leader without a quorum steps down by itself.
   return state.role === "leader" ||
-    // One tick less than the shortest timeout. The nodes' ticks are not synchronized, and that alone should not make us
-    // refuse the first candidate after a leader's death.
+    // The lease is one tick shorter than the minimum timeout. Ticks are not synchronized between nodes, and that skew
+    // alone should not reject the first candidate after a leader fails.
     state.electionElapsed < state.limits.electionTicks - 1;
 }
 
 /**
- * Whether this node is also a pre-candidate, with an equal log and a higher id. Then it does not answer the other one.
- * Two nodes that start at the same moment would both win their pre-votes and split the votes, and the group would have
- * no leader for another timeout. This applies only for a short time, since this node may be cut off from the others.
+ * Breaks ties between pre-candidates. Returns true if this node is also a pre-candidate, with an equal log and a higher
+ * id; it then ignores the request. Otherwise both would win their pre-votes and split the vote, leaving the group
+ * without a leader for another timeout. This applies for only one heartbeat interval, as this node may be isolated.
  */
-function isRival(state: CoreState, request: VoteRequest): boolean {
+function winsTieBreak(state: CoreState, request: VoteRequest): boolean {
   return request.preVote && state.role === "preCandidate" && request.from < state.id &&
     state.electionElapsed < state.limits.heartbeatTicks &&
     request.lastIndex === state.log.lastIndex && request.lastTerm === state.log.lastTerm;
 }
 
-/** Handles a request for this node's term, or a pre-vote for a later one. */
+/** Handles a vote request for the current term, or a pre-vote request for a later one. */
 export function handleVoteRequest(state: CoreState, request: VoteRequest): void {
-  // The sender will repeat its request.
-  if (isRival(state, request)) return;
+  // The sender will retry.
+  if (winsTieBreak(state, request)) return;
   const { preVote } = request;
   const free = state.vote === request.from ||
     (state.vote === NO_NODE && state.leader === NO_NODE) ||
@@ -107,7 +107,7 @@ export function handleVoteRequest(state: CoreState, request: VoteRequest): void 
   const reply = {
     type: "VoteReply" as const,
     to: request.from,
-    // A granted pre-vote contains the requested term, a refusal this node's term.
+    // A granted pre-vote carries the requested term. A rejection carries this node's term.
     term: granted ? request.term : state.term,
     preVote,
     granted,
@@ -121,7 +121,7 @@ export function handleVoteRequest(state: CoreState, request: VoteRequest): void 
   }
 }
 
-/** Handles an answer. The core calls this only if the answer's term fits. */
+/** Handles a vote reply. The core has already checked its term. */
 export function handleVoteReply(state: CoreState, reply: VoteReply): void {
   const running = reply.preVote ? "preCandidate" : "candidate";
   if (state.role !== running) return;
@@ -131,7 +131,7 @@ export function handleVoteReply(state: CoreState, reply: VoteReply): void {
   maybeWin(state);
 }
 
-/** The leader wants this node to take over. This needs no pre-vote, and other nodes ignore the lease (thesis §3.10). */
+/** Starts the election of a leadership transfer. It skips the pre-vote and overrides leases (thesis §3.10). */
 export function handleTimeoutNow(state: CoreState): void {
   if (state.electable) campaign(state, "transfer");
 }
@@ -141,6 +141,6 @@ function maybeWin(state: CoreState): void {
   if (result === "pending") return;
   if (result === "lost") return state.becomeFollower(state.term, NO_NODE);
   if (state.role === "preCandidate") campaign(state, "real");
-  // Its own vote must be durable, so that it never forgets in which term it led.
+  // The node's own vote must be durable, so that a crash cannot lose the term in which it was leader.
   else if (state.votes.get(state.id) === true) state.becomeLeader();
 }

@@ -1,20 +1,20 @@
 /**
- * Errors of a Raft node. After most of them the command is certainly not committed. Only after
- * {@link OutcomeUnknownError} may it still be committed.
+ * Errors of a Raft node. A failed command may still be committed after {@link OutcomeUnknownError}, but never after
+ * any other error.
  *
  * @module
  */
 
-/** This node is not the leader. The command was certainly not appended. */
+/** This node is not the leader. The command was not appended. */
 export class NotRaftLeaderError extends Error {
   override readonly name = "NotRaftLeaderError";
   constructor(
-    /** The leader, as far as this node knows. `null` during an election. */
+    /** The last known leader, or `null` during an election. */
     readonly leader: number | null,
   ) {
     super(
       leader === null
-        ? "This node is not the Raft leader, and there is no known leader. Try again after the election."
+        ? "This node is not the Raft leader, and there is no known leader. Retry after the election."
         : `This node is not the Raft leader. Send the request to node ${leader}.`,
     );
   }
@@ -25,67 +25,67 @@ export class ProposalDroppedError extends Error {
   override readonly name = "ProposalDroppedError";
 }
 
-/** The wait ended before the result was known. The command may be committed, now or later. */
+/** The call timed out or the node stopped before the outcome was known. The command may still be committed. */
 export class OutcomeUnknownError extends Error {
   override readonly name = "OutcomeUnknownError";
 }
 
-/** A limit is reached (uncommitted bytes, waiting reads), or leadership is being transferred. Nothing was appended. */
+/** A limit was reached (uncommitted bytes, pending reads), or a leadership transfer is in progress. Safe to retry. */
 export class BusyError extends Error {
   override readonly name = "BusyError";
 }
 
-/** The command is too long for a Raft entry. Nothing was appended. */
+/** The command is too large for a Raft entry. Nothing was appended. */
 export class CommandTooLargeError extends Error {
   override readonly name = "CommandTooLargeError";
 }
 
-/** The membership change is not possible. The message says why. Nothing was appended. */
+/** The membership change was rejected for the reason in the message. Nothing was appended. */
 export class MembershipChangeError extends Error {
   override readonly name = "MembershipChangeError";
 }
 
-/** A wait (read index, applied index, catch-up) took too long. It is safe to try again. */
+/** Waiting for a read index, an applied index or a catch-up timed out. It is safe to retry. */
 export class RaftTimeoutError extends Error {
   override readonly name = "RaftTimeoutError";
 }
 
-/** The node was stopped or has failed. The message says which. */
+/** The node was stopped or has failed. */
 export class RaftStoppedError extends Error {
   override readonly name = "RaftStoppedError";
 }
 
-/** The Raft log on disk is unusable. The message says why and what to do. */
+/** The Raft log on disk is corrupt or invalid. The message includes recovery advice. */
 export class RaftLogCorruptError extends Error {
   override readonly name = "RaftLogCorruptError";
 }
 
 /**
- * This node has acknowledged entries that are missing in its log. Either its disk lost synced data, or the directory
- * was replaced by an older copy. It must never vote or acknowledge again, not even after a restart.
+ * Entries that this node acknowledged are missing from its log. Either the disk lost synced data, or the data directory
+ * was rolled back. The node must never vote or acknowledge again, even after a restart.
  */
 export class RaftRollbackError extends Error {
   override readonly name = "RaftRollbackError";
   constructor(known: { leader: number; committed: number; lastIndex: number }) {
     super(
-      `this node's disk has gone back: it acknowledged entries up to ${known.committed} of the ` +
-        `Raft log to node ${known.leader}, but they end at ${known.lastIndex}. ` +
-        `Votes, fences and messages may be lost as well`,
+      `the data directory was rolled back: this node acknowledged Raft entries up to ${known.committed} ` +
+        `to node ${known.leader}, but its log ends at ${known.lastIndex}. ` +
+        `Votes, fences and messages may also have been lost`,
     );
   }
 }
 
 /** @internal */
 export function busy(why: string): BusyError {
-  return new BusyError(`Raft is busy: ${why}. Try again later.`);
+  return new BusyError(`Raft is busy: ${why}. Retry later.`);
 }
 
-/** The error for a proposal that the core refused. @internal */
+/** Returns the error for a proposal that the core rejected. @internal */
 export function rejectedProposal(
   reason: "notLeader" | "transferring" | "busy" | "tooLarge",
   core: { readonly leader: number | null; readonly state: { readonly uncommittedBytes: number } },
 ): Error {
   if (reason === "notLeader") return new NotRaftLeaderError(core.leader);
   if (reason === "transferring") return busy("leadership is being transferred");
-  return busy(`${core.state.uncommittedBytes} bytes wait for a majority`);
+  return busy(`${core.state.uncommittedBytes} bytes of entries are not yet committed`);
 }

@@ -1,5 +1,5 @@
 /**
- * The leader's heartbeats, and its check that a quorum still answers (thesis §6.2).
+ * Leader heartbeats and the quorum check (thesis §6.2).
  *
  * @module
  */
@@ -10,15 +10,14 @@ import type { Heartbeat } from "./messages.ts";
 import { hasQuorum } from "./quorum.ts";
 
 /**
- * Starts a new heartbeat round. It prevents elections, tells followers the committed index, and asks them to confirm
- * the leader.
+ * Starts a new heartbeat round. The round suppresses elections, propagates the commit index, and confirms leadership.
  */
 export function broadcastHeartbeat(state: CoreState): void {
   state.heartbeatElapsed = 0;
   sendRound(state, state.progress.keys());
 }
 
-/** Starts a round that only these members get. */
+/** Starts a heartbeat round for the given members only. */
 export function sendRound(state: CoreState, ids: Iterable<number>): void {
   state.round++;
   for (const id of ids) {
@@ -27,7 +26,7 @@ export function sendRound(state: CoreState, ids: Iterable<number>): void {
     state.send({
       type: "Heartbeat",
       to: id,
-      // Only as far as the follower's log certainly equals ours.
+      // Never beyond the index up to which the follower's log is known to match.
       committed: Math.min(progress.match, state.log.committed),
       round: state.round,
     });
@@ -37,16 +36,16 @@ export function sendRound(state: CoreState, ids: Iterable<number>): void {
 export function handleHeartbeat(state: CoreState, heartbeat: Heartbeat): void {
   const { committed, from } = heartbeat;
   const { lastIndex } = state.log;
-  // ⛔ This node acknowledged entries up to `committed` to the leader of this term, as durable, and committed entries
-  // are never truncated. So its disk has lost them, and perhaps votes as well. It must not take part any more.
+  // ⛔ This node acknowledged entries up to `committed` as durable to the current leader, and committed entries are
+  // never truncated. So the disk has lost them, and possibly votes too. The node must stop participating.
   if (committed > lastIndex) throw new RaftRollbackError({ leader: from, committed, lastIndex });
   state.log.commitTo(committed);
-  // This reply needs no disk write. It only says that this node is in the term now. If it promised anything in this
-  // term, the term became durable before the promise was sent.
+  // This reply needs no disk write, because it only confirms the node's current term. Any vote or acknowledgement in
+  // this term was sent after the term became durable.
   state.send({ type: "HeartbeatReply", to: heartbeat.from, round: heartbeat.round });
 }
 
-/** Runs once per election timeout. The leader steps down if no quorum has answered since the last check. */
+/** Runs once per election timeout. The leader steps down if no quorum has replied since the last check. */
 export function checkQuorum(state: CoreState): void {
   const isActive = (id: number) => id === state.id || !!state.progress.get(id)?.recentlyActive;
   if (!hasQuorum(state.config, isActive)) return state.becomeFollower(state.term, NO_NODE);

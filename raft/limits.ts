@@ -1,49 +1,49 @@
 /**
- * All limits of the Raft part. They are in one place because they depend on each other.
+ * The limits of the Raft module. They are defined together because they depend on each other.
  *
  * @module
  */
 
 import { assert } from "../world/mod.ts";
 
-/** Longest command of the state machine. */
+/** Maximum size of a state machine command. */
 export const MAX_COMMAND_BYTES = 1024 * 1024;
-/** Limit for proposals that wait on one node. */
+/** Maximum number of pending proposals per node. */
 export const MAX_WAITING_PROPOSALS = 100_000;
-/** Limit for reads that wait on one node. */
+/** Maximum number of pending reads per node. */
 export const MAX_WAITING_READS = 100_000;
-/** Longest accepted message. */
+/** Maximum size of a Raft message. */
 export const MAX_MESSAGE_BYTES = 4 * 1024 * 1024;
-/** Largest snapshot of the state machine. Snapshots are kept in memory, and metadata is small. */
+/** Maximum size of a state machine snapshot. Snapshots are held in memory, because metadata is small. */
 export const MAX_SNAPSHOT_BYTES = 256 * 1024 * 1024;
-/** A term above this can't come from a real group. Accepting it could use up all possible terms. */
+/** Maximum term. No real group reaches it, and accepting a higher one could exhaust the range of terms. */
 export const MAX_TERM = 2 ** 48;
-/** Added to the size of each entry's data, so that empty entries count, too. */
+/** Overhead added to the size of each entry, so that empty entries also count toward limits. */
 export const ENTRY_OVERHEAD_BYTES = 32;
 
-/** Limits and times of one node's core. Times are in ticks. */
+/** Limits and timeouts of the core. Times are in ticks. */
 export interface CoreLimits {
-  /** The shortest election timeout. The longest is twice as long. */
+  /** Minimum election timeout. The timeout is randomized up to twice this value. */
   readonly electionTicks: number;
-  /** Time between two heartbeats. */
+  /** Heartbeat interval. */
   readonly heartbeatTicks: number;
-  /** Append messages in flight to one follower. */
+  /** Maximum number of append messages in flight to one follower. */
   readonly inflightMessages: number;
-  /** Bytes of entries in flight to one follower. */
+  /** Maximum size of the entries in flight to one follower. */
   readonly inflightBytes: number;
-  /** Bytes of entries in one append message (one entry may exceed it). */
+  /** Maximum size of the entries in one append message. A single entry may exceed it. */
   readonly appendBytes: number;
-  /** Bytes of uncommitted entries on the leader. */
+  /** Maximum size of the uncommitted entries on the leader. */
   readonly uncommittedBytes: number;
-  /** Entries that are kept before a snapshot, for followers that lag a little. */
+  /** Number of entries to retain before a snapshot, so that slightly lagging followers can catch up from the log. */
   readonly retainEntries: number;
-  /** Bytes of such entries. */
+  /** Maximum size of those retained entries. */
   readonly retainBytes: number;
-  /** Bytes of a snapshot in one message. */
+  /** Size of a snapshot chunk. */
   readonly snapshotChunkBytes: number;
-  /** Committed entries in one `Ready`. */
+  /** Maximum number of committed entries in one `Ready`. */
   readonly applyEntries: number;
-  /** Reads that wait until a quorum has confirmed the leader. */
+  /** Maximum number of reads that wait for a quorum to confirm leadership. */
   readonly pendingReads: number;
   /** A learner may be promoted if it is at most this many entries behind the leader. */
   readonly promotionLag: number;
@@ -66,11 +66,14 @@ export const DEFAULT_LIMITS: CoreLimits = {
 
 /** Checks the limits that depend on each other. */
 export function checkLimits(limits: CoreLimits): CoreLimits {
-  assert(limits.heartbeatTicks >= 1, "there is time between heartbeats");
-  assert(limits.electionTicks > limits.heartbeatTicks, "heartbeats come faster than elections");
-  assert(limits.appendBytes + MAX_COMMAND_BYTES + 64 * 1024 <= MAX_MESSAGE_BYTES, "appends fit");
-  assert(limits.snapshotChunkBytes + 64 * 1024 <= MAX_MESSAGE_BYTES, "snapshot pieces fit");
-  assert(limits.inflightMessages >= 1 && limits.inflightBytes >= 1, "windows are open");
-  assert(limits.retainEntries >= 0 && limits.applyEntries >= 1, "entries can be kept and applied");
+  assert(limits.heartbeatTicks >= 1, "heartbeatTicks is positive");
+  assert(limits.electionTicks > limits.heartbeatTicks, "electionTicks exceeds heartbeatTicks");
+  assert(
+    limits.appendBytes + MAX_COMMAND_BYTES + 64 * 1024 <= MAX_MESSAGE_BYTES,
+    "an append fits in a message",
+  );
+  assert(limits.snapshotChunkBytes + 64 * 1024 <= MAX_MESSAGE_BYTES, "a chunk fits in a message");
+  assert(limits.inflightMessages >= 1 && limits.inflightBytes >= 1, "inflight limits are positive");
+  assert(limits.retainEntries >= 0 && limits.applyEntries >= 1, "entry limits are in range");
   return limits;
 }

@@ -1,16 +1,16 @@
 /**
- * The members of a group, as a value, and how they change (thesis §4.2.1, §4.3).
+ * Group configurations and the transitions between them (thesis §4.2.1, §4.3).
  *
  * A change of voters uses a joint configuration, in which every decision needs a majority of the old voters and a
  * majority of the new ones. A change of learners does not affect majorities, so it takes only one step. A configuration
  * applies as soon as it is in a node's log, committed or not (§4.1), and until its entry is truncated.
  *
- * Configuration entries, snapshot markers and snapshot messages contain it in this form:
+ * Configuration entries, snapshot markers and snapshot messages encode a configuration as follows:
  *
  * | bytes | field |
  * | ----- | ----- |
  * | 4 + 4 v | count of voters, and their node ids, ascending |
- * | 4 + 4 o | the same for outgoing voters; none: it is not joint |
+ * | 4 + 4 o | the same for outgoing voters; empty unless the configuration is joint |
  * | 4 + 4 l | the same for learners |
  *
  * @module
@@ -29,18 +29,18 @@ import {
 } from "../world/mod.ts";
 import type { Entry } from "./entry.ts";
 
-/** More voters make majorities slower, not safer (spec/DESIGN.md §7). */
+/** Maximum number of voters. More would slow down commits without adding safety (docs/internals/metadata.md). */
 export const MAX_VOTERS = 7;
-/** Limit for voters and learners in one group. */
+/** Maximum number of voters and learners in one group. */
 export const MAX_MEMBERS = 1024;
 
 /** The members of a group. Lists are ascending, without duplicates. */
 export interface Configuration {
-  /** Nodes whose majority decides. */
+  /** Nodes that count toward the quorum. */
   readonly voters: readonly number[];
   /** The old voters during a joint change, otherwise empty. */
   readonly votersOutgoing: readonly number[];
-  /** Nodes that get all entries, but don't count in majorities. A demoted voter counts while it is outgoing. */
+  /** Nodes that receive all entries but do not vote. A demoted voter still votes while it is in `votersOutgoing`. */
   readonly learners: readonly number[];
 }
 
@@ -56,7 +56,7 @@ export interface MembershipChange {
   readonly remove?: readonly number[];
 }
 
-/** No members. A new node that was not added to a group yet has this configuration. */
+/** The configuration of a node that has not been added to a group yet. */
 export const EMPTY_CONFIGURATION: Configuration = { voters: [], votersOutgoing: [], learners: [] };
 
 /** A configuration with only these voters. */
@@ -86,8 +86,8 @@ export function members(config: Configuration): number[] {
 }
 
 /**
- * Returns the first configuration of a change: a joint one if voters change, the final one if only learners do. Returns
- * a string if the change is not possible, which says why. membership_change.ts decides whether one is allowed at this time.
+ * Returns the first configuration of a change: the joint one if voters change, otherwise the final one. Returns an
+ * error message if the change is invalid. membership_change.ts decides whether a change may start now.
  */
 export function enterChange(
   config: Configuration,
@@ -96,25 +96,25 @@ export function enterChange(
   const voters = new Set(config.voters);
   const learners = new Set(config.learners);
   for (const id of change.addLearners ?? []) {
-    if (!isNodeId(id)) return `${id} is not a node id (1 to 4294967295)`;
-    if (voters.has(id) || learners.has(id)) return `node ${id} is a member already`;
+    if (!isNodeId(id)) return `invalid node id ${id}: expected 1 to 4294967295`;
+    if (voters.has(id) || learners.has(id)) return `node ${id} is already a member`;
     learners.add(id);
   }
   for (const id of change.promote ?? []) {
-    if (!learners.delete(id)) return `node ${id} is not a learner, so it can't become a voter`;
+    if (!learners.delete(id)) return `cannot promote node ${id}: it is not a learner`;
     voters.add(id);
   }
   for (const id of change.demote ?? []) {
-    if (!voters.delete(id)) return `node ${id} is not a voter, so it can't become a learner`;
+    if (!voters.delete(id)) return `cannot demote node ${id}: it is not a voter`;
     learners.add(id);
   }
   for (const id of change.remove ?? []) {
     if (!voters.delete(id) && !learners.delete(id)) return `node ${id} is not a member`;
   }
-  if (voters.size === 0) return "the last voter can't be removed";
-  if (voters.size > MAX_VOTERS) return `a group has at most ${MAX_VOTERS} voters`;
+  if (voters.size === 0) return "cannot remove the last voter";
+  if (voters.size > MAX_VOTERS) return `a group can have at most ${MAX_VOTERS} voters`;
   if (voters.size + learners.size > MAX_MEMBERS) {
-    return `a group has at most ${MAX_MEMBERS} members`;
+    return `a group can have at most ${MAX_MEMBERS} members`;
   }
   const next = ascending(voters);
   const votersChange = next.length !== config.voters.length ||
@@ -126,7 +126,7 @@ export function enterChange(
   };
 }
 
-/** The configuration that ends a joint one. */
+/** Returns the final configuration that follows a joint one. */
 export function leaveJoint(config: Configuration): Configuration {
   return { voters: config.voters, votersOutgoing: [], learners: config.learners };
 }
@@ -139,7 +139,7 @@ const IDS: Field<readonly number[]> = mapped(list(u32), {
   },
 });
 
-/** A configuration on disk and on the wire. */
+/** Codec for a configuration, on disk and on the wire. */
 export const CONFIGURATION: Field<Configuration> = mapped(
   struct<Configuration>({ voters: IDS, votersOutgoing: IDS, learners: IDS }),
   {
@@ -156,7 +156,7 @@ export const CONFIGURATION: Field<Configuration> = mapped(
   },
 );
 
-/** Node ids are u32 numbers from 1 on. On the wire and on disk, 0 means "no node". */
+/** Whether `id` is a nonzero u32. On the wire and on disk, 0 means "no node". */
 export function isNodeId(id: number): boolean {
   return Number.isInteger(id) && id >= 1 && id <= 0xffff_ffff;
 }
@@ -166,73 +166,73 @@ function ascending(ids: Iterable<number>): number[] {
 }
 
 /** A configuration and the index of its entry. */
-interface Place {
+interface ConfigEntry {
   readonly index: number;
   readonly config: Configuration;
 }
 
 /**
- * The configurations in a log. The last one applies, committed or not (thesis §4.1). Older ones are kept while a
- * truncation may restore them, or a snapshot may need them.
+ * Tracks the configurations in the log. The latest one applies, committed or not (thesis §4.1). Older ones are retained
+ * while a truncation could restore them or a snapshot could need them.
  */
 export class ConfigHistory {
-  /** Ascending. The first one comes from the snapshot. */
-  #places: Place[];
+  /** Ordered by index. The first one comes from the snapshot. */
+  #configEntries: ConfigEntry[];
 
-  constructor(base: Place, entries: readonly Entry[]) {
-    this.#places = [base];
+  constructor(base: ConfigEntry, entries: readonly Entry[]) {
+    this.#configEntries = [base];
     for (const entry of entries) this.onAppend(entry);
   }
 
-  /** The configuration that applies now. */
+  /** The active configuration. */
   get current(): Configuration {
-    return this.#places[this.#places.length - 1]!.config;
+    return this.#configEntries[this.#configEntries.length - 1]!.config;
   }
-  /** The index of its entry. */
+  /** The index of the active configuration's entry. */
   get index(): number {
-    return this.#places[this.#places.length - 1]!.index;
+    return this.#configEntries[this.#configEntries.length - 1]!.index;
   }
 
   /** The configuration that applied at `index`. */
   at(index: number): Configuration {
-    for (let i = this.#places.length - 1; i >= 0; i--) {
-      if (this.#places[i]!.index <= index) return this.#places[i]!.config;
+    for (let i = this.#configEntries.length - 1; i >= 0; i--) {
+      if (this.#configEntries[i]!.index <= index) return this.#configEntries[i]!.config;
     }
-    assert(false, `the configuration at entry ${index} is still known`);
+    assert(false, `the configuration at entry ${index} is retained`);
   }
 
   /** The configuration that applied at `index`, and all later ones. */
   since(index: number): Configuration[] {
-    return this.#places
-      .filter((_, i) => i === this.#places.length - 1 || this.#places[i + 1]!.index > index)
+    return this.#configEntries
+      .filter((_, i) => i === this.#configEntries.length - 1 || this.#configEntries[i + 1]!.index > index)
       .map(({ config }) => config);
   }
 
   /** Returns whether the configuration has changed. */
   onAppend(entry: Entry): boolean {
     if (entry.kind !== "config" || entry.index <= this.index) return false;
-    this.#places.push({ index: entry.index, config: decodeConfiguration(entry.data) });
+    this.#configEntries.push({ index: entry.index, config: decodeConfiguration(entry.data) });
     return true;
   }
 
   /** Returns whether an older configuration applies again. */
   onTruncate(fromIndex: number): boolean {
-    const before = this.#places.length;
-    while (this.#places.length > 1 && this.index >= fromIndex) this.#places.pop();
-    return this.#places.length < before;
+    const before = this.#configEntries.length;
+    while (this.#configEntries.length > 1 && this.index >= fromIndex) this.#configEntries.pop();
+    return this.#configEntries.length < before;
   }
 
   /** Drops all configurations before the one that applied at `index`. */
   onCompact(index: number): void {
-    while (this.#places.length > 1 && this.#places[1]!.index <= index) this.#places.shift();
+    while (this.#configEntries.length > 1 && this.#configEntries[1]!.index <= index) this.#configEntries.shift();
   }
 
-  onReset(base: Place): void {
-    this.#places = [base];
+  onReset(base: ConfigEntry): void {
+    this.#configEntries = [base];
   }
 }
 
-/** The data of a configuration entry. */
+/** Encodes the data of a configuration entry. */
 export function encodeConfiguration(config: Configuration): Uint8Array {
   return encodeField(CONFIGURATION, config);
 }

@@ -37,11 +37,11 @@ Deno.test("leaveJoint() keeps only the new voters", () => {
   assert.equal(formatConfiguration(leaveJoint(joint)), "(2)");
 });
 
-Deno.test("enterChange() refuses impossible changes", () => {
+Deno.test("enterChange() rejects invalid changes", () => {
   const two: Configuration = { ...configurationOf([1, 2]), learners: [3] };
-  assert.match(change(two, { addLearners: [1] }), /member already/);
-  assert.match(change(two, { addLearners: [3] }), /member already/);
-  assert.match(change(two, { addLearners: [0] }), /not a node id/);
+  assert.match(change(two, { addLearners: [1] }), /already a member/);
+  assert.match(change(two, { addLearners: [3] }), /already a member/);
+  assert.match(change(two, { addLearners: [0] }), /invalid node id/);
   assert.match(change(two, { demote: [3] }), /not a voter/);
   assert.match(change(two, { promote: [2] }), /not a learner/);
   assert.match(change(two, { remove: [7] }), /not a member/);
@@ -53,7 +53,7 @@ Deno.test("enterChange() refuses impossible changes", () => {
   assert.match(change(seven, { promote: [50] }), /at most 7 voters/);
 });
 
-Deno.test("decodeConfiguration() returns what was encoded, and refuses invalid bytes", () => {
+Deno.test("decodeConfiguration() round-trips, and rejects malformed bytes", () => {
   const ids = fc.uniqueArray(fc.integer({ min: 1, max: 0xffff_ffff }), { maxLength: 5 })
     .map((list) => list.sort((a, b) => a - b));
   fc.assert(fc.property(ids, ids, (voters, votersOutgoing) => {

@@ -3,15 +3,16 @@
  *
  * | bytes | field |
  * | ----- | ----- |
- * | 1 | format, 1 |
- * | 1 | type: the message's place in {@link FIELDS}, from 1 on |
+ * | 1 | format version, 1 |
+ * | 1 | type: the message's 1-based index in {@link FIELDS} |
  * | 4 | from |
  * | 4 | to |
  * | 8 | term |
- * | … | its {@link FIELDS}: 1 for a bool, 8 for a u64, 4 length and the bytes, a configuration (membership.ts), or entries |
+ * | … | the type's {@link FIELDS} |
  *
- * Entries: 4 count, then for each 1 kind (0 command, 1 noop, 2 config), 8 term, 4 length, data. The first entry's index is
- * prevIndex + 1.
+ * A bool has 1 byte, and a u64 has 8. A byte string has a 4-byte length prefix. For configurations, see membership.ts.
+ * Entries are a 4-byte count and then, for each entry: kind (1 byte: 0 command, 1 noop, 2 config), term (8), length (4)
+ * and data. The first entry's index is prevIndex + 1.
  *
  * @module
  */
@@ -37,7 +38,7 @@ const FORMAT = 1;
 /** On the wire and on disk, a kind is encoded as its index in this list. */
 export const ENTRY_KINDS: readonly EntryKind[] = ["command", "noop", "config"];
 
-/** A view: the whole message was copied. */
+/** Bytes that are decoded as a view. This is safe because `decodeMessage` copies the complete message. */
 const VIEW: Field<Uint8Array> = {
   write: (out, value) => out.bytes(value),
   read: (from) => from.bytes(),
@@ -47,7 +48,7 @@ const ENTRY = struct<Omit<Entry, "index">>({ kind: oneOf(ENTRY_KINDS), term: u64
 
 type FieldsOf<M extends Message> = Omit<M, "type" | "from" | "to" | "term">;
 
-/** The fields of each message behind its head. */
+/** The fields that follow the header, for each message type. */
 const FIELDS: { readonly [T in Message["type"]]: Field<FieldsOf<Extract<Message, { type: T }>>> } =
   {
     VoteRequest: struct({ preVote: bool, transfer: bool, lastIndex: u64, lastTerm: u64 }),
@@ -77,7 +78,7 @@ const FIELDS: { readonly [T in Message["type"]]: Field<FieldsOf<Extract<Message,
   };
 const TYPES = Object.keys(FIELDS) as Message["type"][];
 
-/** Replies that are only valid if the sender's disk has kept everything: its votes, entries and term. */
+/** Replies that are valid only if the sender's disk has not lost any vote, entry or term. */
 const DURABILITY_CLAIMS: readonly (Message["type"] | undefined)[] = [
   "VoteReply",
   "AppendReply",
@@ -95,26 +96,26 @@ export function encodeMessage(message: Message): Uint8Array {
   const writer = new ByteWriter(64 + payloadBytes(message));
   writer.u8(FORMAT).u8(TYPES.indexOf(message.type) + 1);
   writer.u32(message.from).u32(message.to).u64(message.term);
-  // Unchecked cast: TypeScript can't relate a tag to the fields of that tag.
+  // Unchecked cast: TypeScript cannot correlate a tag with its fields.
   FIELDS[message.type].write(writer, message as never);
   return writer.view;
 }
 
 /**
- * Decodes a message. The result does not refer to `bytes`.
+ * Decodes a message. The result does not share memory with `bytes`.
  *
- * @throws {MalformedError} for anything that `encodeMessage` can't have produced.
+ * @throws {MalformedError} if `encodeMessage` could not have produced the bytes.
  */
 export function decodeMessage(bytes: Uint8Array): Message {
   if (bytes.length > MAX_MESSAGE_BYTES) {
     throw new MalformedError(
-      `message of ${bytes.length} bytes, at most ${MAX_MESSAGE_BYTES} are allowed`,
+      `message size ${bytes.length} exceeds the limit of ${MAX_MESSAGE_BYTES} bytes`,
     );
   }
   const type = TYPES[bytes[1]! - 1];
   const hasData = type === "AppendRequest" || type === "SnapshotChunk";
-  // Copy the data, since the network may reuse its buffer. One copy for all entries is ten times faster than one for
-  // each.
+  // Copy the data, because the network may reuse its buffer. One copy per message is ten times faster than one per
+  // entry.
   const reader = new ByteReader(hasData ? bytes.slice() : bytes);
   const format = reader.u8();
   if (format !== FORMAT) throw new MalformedError(`message format ${format}, expected ${FORMAT}`);
@@ -122,8 +123,8 @@ export function decodeMessage(bytes: Uint8Array): Message {
     throw new MalformedError(`unknown message type ${bytes[1]}`);
   }
   const envelope = { from: reader.u32(), to: reader.u32(), term: reader.u64() };
-  if (envelope.term > MAX_TERM) throw new MalformedError(`term ${envelope.term}`);
-  if (envelope.from === 0 || envelope.to === 0) throw new MalformedError("node id 0");
+  if (envelope.term > MAX_TERM) throw new MalformedError(`invalid term ${envelope.term}`);
+  if (envelope.from === 0 || envelope.to === 0) throw new MalformedError("invalid node id 0");
   const message = { type, ...envelope, ...FIELDS[type].read(reader) } as Message;
   reader.end();
   if (message.type === "SnapshotChunk") checkSnapshotChunk(message);
@@ -140,16 +141,16 @@ function payloadBytes(message: Message): number {
 function checkSnapshotChunk(chunk: SnapshotChunk): void {
   const { data, index, indexTerm, offset, term, totalBytes } = chunk;
   if (totalBytes > MAX_SNAPSHOT_BYTES || offset + data.length > totalBytes) {
-    throw new MalformedError(`snapshot piece at ${offset} of ${totalBytes} bytes`);
+    throw new MalformedError(`invalid chunk at offset ${offset} of a ${totalBytes}-byte snapshot`);
   }
   if (index === 0 || indexTerm === 0 || indexTerm > term) {
-    throw new MalformedError(`snapshot at index ${index} of term ${indexTerm}`);
+    throw new MalformedError(`invalid snapshot at index ${index}, term ${indexTerm}`);
   }
 }
 
 /**
- * Adds the entries' indexes, and checks their terms: they never decrease in a log (thesis §3.5), and none is above its
- * leader's term.
+ * Assigns the entries' indexes and validates their terms. Terms never decrease in a log (thesis §3.5), and never exceed
+ * the leader's term.
  */
 function checkedEntries({ entries, prevIndex, prevTerm, term }: AppendRequest): Entry[] {
   return entries.map((entry, i) => {
@@ -158,7 +159,7 @@ function checkedEntries({ entries, prevIndex, prevTerm, term }: AppendRequest): 
       throw new MalformedError(`entry of term ${entry.term} follows one of term ${before}`);
     }
     if (entry.data.length > MAX_COMMAND_BYTES) {
-      throw new MalformedError(`entry of ${entry.data.length} bytes`);
+      throw new MalformedError(`entry of ${entry.data.length} bytes is too large`);
     }
     if (entry.kind === "config" && decodeConfiguration(entry.data).voters.length === 0) {
       throw new MalformedError("configuration without voters");

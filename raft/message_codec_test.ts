@@ -81,7 +81,7 @@ Deno.test("decodeMessage() returns what encodeMessage() encoded", () => {
   );
 });
 
-Deno.test("decodeMessage() refuses a message with missing or additional bytes", () => {
+Deno.test("decodeMessage() rejects a truncated message and trailing bytes", () => {
   fc.assert(
     fc.property(message, fc.nat(200), (message, cut) => {
       const whole = encodeMessage(message);
@@ -93,7 +93,7 @@ Deno.test("decodeMessage() refuses a message with missing or additional bytes", 
   );
 });
 
-Deno.test("decodeMessage() accepts or refuses random bytes, and never fails otherwise", () => {
+Deno.test("decodeMessage() either decodes random bytes or throws MalformedError", () => {
   const attempt = (bytes: Uint8Array) => {
     try {
       // If it accepts the bytes, encoding the message gives the same bytes.
@@ -117,7 +117,7 @@ Deno.test("decodeMessage() accepts or refuses random bytes, and never fails othe
   );
 });
 
-Deno.test("decodeMessage() refuses a message above the size limit", () => {
+Deno.test("decodeMessage() rejects a message above the size limit", () => {
   assert.throws(() => decodeMessage(new Uint8Array(MAX_MESSAGE_BYTES + 1)), MalformedError);
 });
 

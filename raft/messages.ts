@@ -10,9 +10,9 @@ import type { Configuration } from "./membership.ts";
 /** State that must survive a crash, besides entries and snapshots (paper, figure 2). */
 export interface HardState {
   readonly term: number;
-  /** The node that got this node's vote in `term`, or 0. */
+  /** The node that this node voted for in `term`, or 0. */
   readonly vote: number;
-  /** Not needed for safety. It lets a restarted node apply committed entries immediately. */
+  /** The commit index. Not needed for safety: it lets a restarted node apply committed entries immediately. */
   readonly committed: number;
 }
 
@@ -32,11 +32,11 @@ interface Envelope {
   readonly term: number;
 }
 
-/** Asks for a vote. With `preVote`, asks whether the receiver would vote for the sender (thesis §9.6). */
+/** Requests a vote. With `preVote`, only checks whether the receiver would grant it (thesis §9.6). */
 export interface VoteRequest extends Envelope {
   readonly type: "VoteRequest";
   readonly preVote: boolean;
-  /** The leader requested this election, so its lease is ignored (thesis §4.2.3). */
+  /** The election is part of a leadership transfer, so receivers ignore the leader's lease (thesis §4.2.3). */
   readonly transfer: boolean;
   readonly lastIndex: number;
   readonly lastTerm: number;
@@ -48,7 +48,7 @@ export interface VoteReply extends Envelope {
   readonly granted: boolean;
 }
 
-/** AppendEntries in the paper's figure 2. It has no entries if it only probes, or reports the committed index. */
+/** AppendEntries in the paper's figure 2. `entries` is empty if it only probes or propagates the commit index. */
 export interface AppendRequest extends Envelope {
   readonly type: "AppendRequest";
   readonly prevIndex: number;
@@ -58,7 +58,7 @@ export interface AppendRequest extends Envelope {
 }
 
 /**
- * `rejected: false`: the follower's log equals the leader's up to `index`, and is durable.
+ * `rejected: false`: the follower's log matches the leader's up to `index`, and is durable.
  *
  * `rejected: true`: the follower does not have the leader's entry at `index`. The leader should try `hintIndex` next,
  * where the follower has an entry of `hintTerm`.
@@ -72,8 +72,8 @@ export interface AppendReply extends Envelope {
 }
 
 /**
- * Prevents elections, and asks followers to confirm the leader (`round`, thesis §6.4). `committed` is never more than
- * the receiver has acknowledged to this leader. So a receiver whose log is shorter has lost data.
+ * Suppresses elections and confirms leadership (`round`, thesis §6.4). `committed` never exceeds the index that the
+ * receiver has acknowledged to this leader, so a receiver with a shorter log has lost data.
  */
 export interface Heartbeat extends Envelope {
   readonly type: "Heartbeat";
@@ -86,7 +86,7 @@ export interface HeartbeatReply extends Envelope {
   readonly round: number;
 }
 
-/** One piece of a snapshot (paper, figure 13). */
+/** One chunk of a snapshot (paper, figure 13). */
 export interface SnapshotChunk extends Envelope {
   readonly type: "SnapshotChunk";
   readonly index: number;
@@ -97,7 +97,7 @@ export interface SnapshotChunk extends Envelope {
   readonly data: Uint8Array;
 }
 
-/** Says which piece the receiver needs next. It says nothing about durability. */
+/** Requests the next chunk. It does not imply that earlier chunks are durable. */
 export interface SnapshotReply extends Envelope {
   readonly type: "SnapshotReply";
   readonly index: number;
@@ -109,7 +109,7 @@ export interface TimeoutNow extends Envelope {
   readonly type: "TimeoutNow";
 }
 
-/** A follower asks for a read index for its readers (thesis §6.4). */
+/** A follower's request for a read index (thesis §6.4). */
 export interface ReadRequest extends Envelope {
   readonly type: "ReadRequest";
   readonly requestId: number;
@@ -141,13 +141,12 @@ export type Message =
  * 1. A follower is writing entry 5 of term 1.
  * 2. A leader of term 2 replaces it by entry 5 of term 2, which is also being written.
  * 3. A leader of term 3, which has entry 5 of term 1, replaces it again.
- * 4. The first write finishes. Its index and entry term match the log, but the write of step 2 may still reach the
- * disk. If
- *    the entry counted as durable now, a crash could replace an acknowledged entry.
+ * 4. The first write completes. Its index and entry term match the log, but the write of step 2 may still reach the
+ *    disk. If the entry counted as durable now, a crash could replace an acknowledged entry.
  *
- * So a completion also contains the node's term. Within one term a log is truncated at most once, since a leader never
- * contradicts itself. If the term and the last entry are unchanged, the whole log before it is unchanged, too. Ignoring
- * an outdated completion is safe: a later write follows, and its completion covers everything before it.
+ * A completion therefore also contains the node's term. A log is truncated at most once per term, because a leader
+ * never overwrites its own entries. If the term and the last entry are unchanged, so are all earlier entries. Ignoring
+ * a stale completion is safe: a later write follows, and its completion covers everything before it.
  */
 export interface Completion {
   /** The node's term when the write started. */
@@ -158,10 +157,10 @@ export interface Completion {
   readonly indexTerm: number;
 }
 
-/** One write to disk. Writes must be done in order. */
+/** One write to disk. Writes must be performed in order. */
 export interface Persist {
   readonly hardState: HardState | null;
-  /** Consecutive entries. They replace all entries on disk from the first one's index on. */
+  /** Consecutive entries. They replace all stored entries at or after the first one's index. */
   readonly entries: readonly Entry[];
   readonly snapshot: PersistSnapshot | null;
   readonly completion: Completion;
@@ -169,19 +168,19 @@ export interface Persist {
 
 export interface PersistSnapshot {
   readonly snapshot: Snapshot;
-  /** True: it came from the leader and replaces all entries. False: it was taken here, and later entries stay. */
+  /** True if the snapshot came from the leader and replaces all entries. A local snapshot preserves later entries. */
   readonly installed: boolean;
   /** Entries before this index can be removed when the snapshot is durable. */
   readonly keepFrom: number;
 }
 
-/** A read that may be answered when the state machine has applied `index`. */
+/** A read that may be served once the state machine has applied `index`. */
 export interface ReadGrant {
   readonly requestId: number;
   readonly index: number;
 }
 
-/** What the driver has to do now. The order is free, except where a field says otherwise. */
+/** Pending work for the driver. It may be done in any order, unless a field specifies one. */
 export interface Ready {
   /** Write this to disk, and call `onPersisted(persist.completion)` when it is durable. */
   readonly persist: Persist | null;

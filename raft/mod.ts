@@ -1,11 +1,11 @@
 /**
- * Raft: a group of nodes agrees on a sequence of commands, as long as a majority of them works. Walrus uses it only for
- * metadata (spec/DESIGN.md §4).
+ * Raft consensus: a group of nodes agrees on a sequence of commands while a majority of them is available. Walrus uses
+ * it only for metadata (docs/internals/metadata.md).
  *
- * The core (`RaftCore`) is a value machine without effects. `RaftNode` drives it with a clock, a log in storage and a
- * network. This part uses only `world` and `storage`. The comments refer to two texts: Ongaro and Ousterhout, "In
- * Search of an Understandable Consensus Algorithm" (the paper, 2014), and Ongaro, "Consensus: Bridging Theory and
- * Practice" (the thesis, 2014).
+ * `RaftCore` is a deterministic state machine without side effects. `RaftNode` drives it with a clock, a durable log
+ * and a network. This module depends only on `world` and `storage`. The comments cite two sources: Ongaro and
+ * Ousterhout, "In Search of an Understandable Consensus Algorithm" (the paper, 2014), and Ongaro, "Consensus: Bridging
+ * Theory and Practice" (the thesis, 2014).
  *
  * @example The core alone, as the sole voter of a group
  * ```ts

@@ -1,6 +1,6 @@
 /**
- * The driver of the core. It passes ticks and messages to the core, does what each `Ready` says, and returns results as
- * promises. The core makes all decisions.
+ * The driver of the Raft core. It feeds ticks and messages to the core, processes each `Ready`, and returns results as
+ * promises. All protocol decisions are made by the core.
  *
  * @module
  */
@@ -48,69 +48,70 @@ import type { Message, Persist, Ready, SnapshotChunk } from "./messages.ts";
 import { isSoleLeader, QuorumContact } from "./quorum_contact.ts";
 import { ReadQueue } from "./read_queue.ts";
 import { SnapshotPolicy } from "./snapshot_policy.ts";
-import { snapshotEndedBy } from "./snapshot_transfer.ts";
+import { snapshotCompletedBy } from "./snapshot_transfer.ts";
 import { type RaftStatus, statusKey, statusOf } from "./status.ts";
 import { type Applied, ConditionWaiters, ProposalWaiters, type QueuedProposal } from "./waiting.ts";
 
-/** Length of a tick, milliseconds. Election timeouts take 10 to 20 ticks. */
+/** Tick interval, in milliseconds. An election timeout is 10 to 20 ticks. */
 const TICK_MS = 50;
-/** When the leader is gone, each voter campaigns so much later than the one with the next higher id, milliseconds. */
-const TURN_MS = 20;
-/** A snapshot is taken after this many applied entries … */
+/** Delay between the campaigns of successive voters after the leader goes down, in milliseconds. */
+const CAMPAIGN_STAGGER_MS = 20;
+/** Default number of applied entries that triggers a snapshot. */
 const DEFAULT_SNAPSHOT_ENTRIES = 1024;
-/** … or after this many bytes of them. With a large state it is taken later (snapshot_policy.ts). */
+/** Size of applied entries that triggers a snapshot. A large state raises the thresholds (snapshot_policy.ts). */
 const SNAPSHOT_BYTES = 4 * 1024 * 1024;
 
 /** The replicated state machine. It must be deterministic and must not throw. */
 export interface StateMachine {
-  /** Applies one committed command. The proposer on this node gets the returned value. */
+  /** Applies one committed command. If it was proposed on this node, `propose` resolves with the returned value. */
   apply(index: number, command: Uint8Array): unknown;
   /**
-   * Returns the whole state, at most 256 MiB. A large one returns steps instead, which run in several turns of the event
-   * loop. The first one runs at once. ⛔ The result is the state at that time, whatever is applied between the steps.
+   * Serializes the state, to at most 256 MiB. For a large state, returns an iterator of steps that run over several
+   * event loop turns. The first step runs immediately. ⛔ The result must be the state at that time, even if commands
+   * are applied between steps.
    */
   snapshot(): Uint8Array | Iterator<void, Uint8Array>;
   /**
-   * Replaces the state by a snapshot, which covers all commands up to `index`. An empty snapshot is the state before
-   * the first command.
+   * Replaces the state with a snapshot that covers all commands up to `index`. An empty snapshot is the initial state.
    */
   restore(snapshot: Uint8Array, index: number): void;
   /**
-   * Decodes a snapshot from the leader in steps, and changes nothing. The result is called in place of `restore`, or is
-   * dropped.
+   * Decodes a snapshot from the leader incrementally, without changing the state. The resulting function is either
+   * called instead of `restore`, or discarded.
    */
   prepareRestore?(snapshot: Uint8Array, index: number): Iterator<void, () => void>;
   /**
-   * Called when the snapshot at `index` is durable. After a restart this node begins with that snapshot or a later one.
-   * For a restored snapshot, this may come some time after `restore`.
+   * Called when the snapshot at `index` is durable, so that a restart will load it or a later one. For a restored
+   * snapshot, this call may come some time after `restore`.
    */
   snapshotIsDurable?(index: number): void;
 }
 
 /** Options of {@link RaftNode.open}. */
 export interface RaftOptions {
-  /** 1 to 4294967295. */
+  /** Node id, from 1 to 4294967295. */
   id: number;
   /** Contains the node's log, `raft/log`. */
   store: LogStore;
-  /** For ticks and deadlines. */
+  /** Drives ticks and deadlines. */
   clock: Clock;
-  /** For election timeouts and read request ids. */
+  /** Randomizes election timeouts and read request ids. */
   random: Random;
   logger: Logger;
   /** Applies every committed command, in order. */
   stateMachine: StateMachine;
-  /** Sends a message. It may get lost, be duplicated or be late, but must not be changed. */
+  /** Sends a message. The transport may drop, duplicate or delay it, but must not corrupt it. */
   send(to: number, message: Uint8Array): void;
   /**
-   * If the log is empty: true starts a new group with this node as the only voter, false waits to be added to a group.
+   * Applies only to an empty log. If true, starts a new group with this node as the only voter. Otherwise the node
+   * waits to be added to a group.
    */
   bootstrap?: boolean;
-  /** Ends {@link RaftNode.open} with its reason while a new group waits for room on a full disk. */
+  /** Aborts {@link RaftNode.open} while the bootstrap of a new group waits for free disk space. */
   signal?: AbortSignal;
-  /** Entries between two snapshots. */
+  /** Number of applied entries that triggers a snapshot. */
   snapshotEntries?: number;
-  /** Called when a snapshot was taken (`null`), or with the reason why it can't be. */
+  /** Called after each snapshot attempt, with the error or `null`. */
   onSnapshot?(error: Error | null): void;
   /** Limits of the core, for tests and tuning. */
   limits?: Partial<CoreLimits>;
@@ -118,13 +119,13 @@ export interface RaftOptions {
   onStatus?(status: RaftStatus): void;
 }
 
-/** Options of calls that wait. */
+/** Options of calls that block until a result is available. */
 export interface WaitOptions {
-  /** Time limit, milliseconds. */
+  /** Timeout, in milliseconds. */
   timeoutMs: number;
 }
 
-/** One member of a Raft group. Create it with {@link RaftNode.open}. */
+/** One member of a Raft group. Owns the core, its durable log and pending calls. Use {@link RaftNode.open}. */
 export class RaftNode {
   readonly #options: RaftOptions;
   readonly #core: RaftCore;
@@ -135,14 +136,14 @@ export class RaftNode {
   readonly #reads: ReadQueue;
   readonly #snapshots: SnapshotPolicy;
   #queue: QueuedProposal[] = [];
-  /** The next tick; `null` if none is needed. */
+  /** Timer for the next tick, or `null` if the node is idle. */
   #tick: Timer | null = null;
-  /** This node's turn to campaign. */
+  /** Timer for this node's delayed campaign (see `onLeaderDown`). */
   #turn: Timer | null = null;
-  /** Whether the steps of this node's snapshot are running, and those of one from the leader. */
+  /** Whether a local snapshot is being encoded, and whether a snapshot from the leader is being decoded. */
   #isEncoding = false;
   #isDecoding = false;
-  /** A decoded snapshot, until the next drain. */
+  /** A decoded snapshot that is ready to install. `#drain` clears it. */
   #prepared: { index: number; restore: () => void } | null = null;
   #drainScheduled = false;
   #stopped = false;
@@ -156,7 +157,7 @@ export class RaftNode {
     this.#core = core;
     this.#durable = durable;
     this.#contact = new QuorumContact({
-      silenceMsMax: core.state.limits.electionTicks * TICK_MS, // no timeout ends earlier
+      contactGapMsMax: core.state.limits.electionTicks * TICK_MS, // the minimum election timeout
       catchUp: (timeoutMs) => this.readIndex({ timeoutMs }),
     });
     this.#reads = new ReadQueue(options.random);
@@ -165,14 +166,14 @@ export class RaftNode {
   }
 
   /**
-   * Opens a node with the state in its store. It restores the state machine, and soon applies all commands that it
-   * knows to be committed.
+   * Opens a node from the state in its store. Restores the state machine, and then asynchronously applies the commands
+   * that are known to be committed.
    *
    * @throws {RaftLogCorruptError | StoreFailedError}
    * @throws the reason of `signal`.
    */
   static async open(options: RaftOptions): Promise<RaftNode> {
-    assert(isNodeId(options.id), `${options.id} is a node id`);
+    assert(isNodeId(options.id), `${options.id} is a valid node id`);
     const { clock, logger, random, id } = options;
     const { log, state } = await DurableRaftLog.open(options.store, { clock, logger });
     let restored = state;
@@ -198,7 +199,7 @@ export class RaftNode {
       lastIndex: state.log.lastIndex,
       snapshotIndex: state.snapshot?.index ?? 0,
     });
-    // The only voter need not wait for a timeout.
+    // A sole voter does not need to wait for an election timeout.
     if (state.config.voters.length === 1 && state.config.votersOutgoing.length === 0) {
       this.#core.campaign();
     }
@@ -210,29 +211,29 @@ export class RaftNode {
     return statusOf(this.#core, this.#failure);
   }
 
-  /** Whether this node leads. The status says so too, but this costs nothing, and is asked at each applied command. */
+  /** Whether this node is the leader. Cheaper than `status`, because it is checked for every applied command. */
   get isLeader(): boolean {
     return this.#failure === null && this.#core.role === "leader";
   }
 
-  /** Whether this node leads and is the only voter. Then nothing is decided without it, also after it has stopped. */
+  /** Whether this node is the leader and the only voter. If so, nothing can commit without it, even after it stops. */
   get isAlone(): boolean {
     return isSoleLeader(this.#core);
   }
 
   /**
-   * Milliseconds since this node certainly had contact with a majority, or `Infinity`. On the leader, it counts from
-   * when the last heartbeat round was sent that a quorum answered (0 for a single voter). On a follower, it counts from
-   * the leader's last message. After a silence, contact counts only when this node has applied what was committed
-   * meanwhile.
+   * Milliseconds since the last confirmed contact with a quorum, or `Infinity`. The leader measures from the send time
+   * of the last heartbeat round that a quorum acknowledged (0 for a single voter). A follower measures from the
+   * leader's last message. After a loss of contact, new contact counts only once this node has applied the entries
+   * that were committed in the meantime.
    */
   quorumContactMs(): number {
     return this.#contact.ageMs(this.#core, this.#options.clock.nowMs());
   }
 
   /**
-   * On the leader: for how long a member has confirmed no entry, though it lacks committed ones, milliseconds. 0 for others,
-   * and on other nodes.
+   * Leader only: milliseconds for which a member that lacks committed entries has made no progress. Returns 0 if the
+   * member is not stalled, or if this node is not the leader.
    */
   stalledMs(id: number): number {
     const { limits, progress } = this.#core.state;
@@ -241,11 +242,11 @@ export class RaftNode {
   }
 
   /**
-   * Call this if the process of node `id` seems to have ended. If it leads, the election needn't wait for a timeout. It is
-   * safe if that is wrong, and changes nothing while a majority still hears the leader.
+   * Reports that the process of node `id` appears to be down. If it is the leader, an election starts without waiting
+   * for the timeout. A false report is safe, and has no effect while a majority has contact with the leader.
    *
-   * ⛔ Voters campaign in turn, the highest id first. They all notice it in the same moment: two would win their pre-votes
-   * and split the votes, and there would be no leader for a whole timeout.
+   * ⛔ Voters campaign one after another, highest id first, because they all detect the failure at the same time.
+   * Otherwise two could win their pre-votes and split the vote, leaving no leader for a full timeout.
    */
   onLeaderDown(id: number): void {
     const core = this.#core;
@@ -260,21 +261,23 @@ export class RaftNode {
       };
       this.#turn?.cancel();
       if (before === 0) campaign();
-      else this.#turn = this.#options.clock.after(before * TURN_MS, campaign);
+      else this.#turn = this.#options.clock.after(before * CAMPAIGN_STAGGER_MS, campaign);
       this.#schedule();
     });
   }
 
-  /** Handles a message from node `from`. Logs and drops an invalid one. */
+  /** Handles a message from node `from`. An invalid message is logged and dropped. */
   step(from: number, bytes: Uint8Array): void {
     if (this.#stopped) return;
     let message: Message;
     try {
       message = decodeMessage(bytes);
       if (message.from !== from) {
-        throw new MalformedError(`it claims to be from node ${message.from}`);
+        throw new MalformedError(`unexpected sender id ${message.from}`);
       }
-      if (message.to !== this.#options.id) throw new MalformedError(`it is for node ${message.to}`);
+      if (message.to !== this.#options.id) {
+        throw new MalformedError(`unexpected recipient id ${message.to}`);
+      }
     } catch (error) {
       if (!(error instanceof MalformedError)) throw error;
       this.#options.logger.log("warn", "raft: message dropped", { from, reason: error.message });
@@ -293,13 +296,13 @@ export class RaftNode {
   }
 
   /**
-   * The core gets the last piece of a snapshot only when the state machine has decoded the whole. To Raft that is a delayed
-   * message, and the core never counts an entry as applied that the state machine lacks.
+   * Delays the last chunk of a snapshot until the state machine has decoded the complete snapshot. Raft tolerates the
+   * delay, and the core never counts an entry as applied before the state machine has it.
    */
   #decodeAndStep(chunk: SnapshotChunk): void {
-    // The leader repeats a piece that gets no reply.
+    // The leader resends a chunk that gets no reply.
     if (this.#isDecoding) return;
-    const data = snapshotEndedBy(this.#core.state, chunk), { index } = chunk;
+    const data = snapshotCompletedBy(this.#core.state, chunk), { index } = chunk;
     const steps = data && this.#options.stateMachine.prepareRestore?.(data, index);
     if (!steps) return this.#step(chunk);
     this.#isDecoding = true;
@@ -310,7 +313,7 @@ export class RaftNode {
     });
   }
 
-  /** Runs the first step now, and the others when the event loop has time. */
+  /** Runs the first step immediately, and the others in the scheduler's background lane. */
   #runSteps<T>(steps: Iterator<void, T>, onDone: (result: T) => void): void {
     const { turns } = this.#options.clock;
     const { done, value } = steps.next();
@@ -322,13 +325,13 @@ export class RaftNode {
   }
 
   /**
-   * Proposes a command (at most 1 MiB; don't change it afterwards). Resolves with the state machine's result when the
-   * command is applied on this node.
+   * Proposes a command of at most 1 MiB. The caller must not modify it afterwards. Resolves with the state machine's
+   * result once the command is applied on this node.
    *
-   * @throws {NotRaftLeaderError} the command was certainly not appended
-   * @throws {ProposalDroppedError} the command will certainly never be committed
-   * @throws {OutcomeUnknownError} the time was over, or the node stopped
-   * @throws {BusyError | CommandTooLargeError} the command was certainly not appended
+   * @throws {NotRaftLeaderError} the command was not appended
+   * @throws {ProposalDroppedError} the command will never be committed
+   * @throws {OutcomeUnknownError} the call timed out, or the node stopped
+   * @throws {BusyError | CommandTooLargeError} the command was not appended
    */
   propose(command: Uint8Array, options: WaitOptions): Promise<Applied> {
     if (this.#stopped) return Promise.reject(this.#stoppedError());
@@ -338,12 +341,12 @@ export class RaftNode {
     if (command.length > MAX_COMMAND_BYTES) {
       return Promise.reject(
         new CommandTooLargeError(
-          `The command has ${command.length} bytes, but at most ${MAX_COMMAND_BYTES} are allowed.`,
+          `The command size of ${command.length} bytes exceeds the limit of ${MAX_COMMAND_BYTES}.`,
         ),
       );
     }
     if (this.#proposals.size + this.#queue.length >= MAX_WAITING_PROPOSALS) {
-      return Promise.reject(busy(`${MAX_WAITING_PROPOSALS} proposals are waiting`));
+      return Promise.reject(busy(`${MAX_WAITING_PROPOSALS} proposals are pending`));
     }
     return new Promise((resolve, reject) => {
       const deadlineMs = this.#deadline(options);
@@ -353,15 +356,15 @@ export class RaftNode {
   }
 
   /**
-   * For linearizable reads: resolves when this node's state machine has applied everything that was acknowledged before
-   * this call. Returns the index up to which that is.
+   * A barrier for linearizable reads. Resolves when the local state machine has applied everything that was
+   * acknowledged before this call. Returns the read index.
    *
    * @throws {RaftTimeoutError | BusyError | RaftStoppedError}
    */
   async readIndex(options: WaitOptions): Promise<number> {
     if (this.#stopped) throw this.#stoppedError();
     if (this.#reads.size >= MAX_WAITING_READS) {
-      throw busy(`${MAX_WAITING_READS} reads are waiting`);
+      throw busy(`${MAX_WAITING_READS} reads are pending`);
     }
     const deadlineMs = this.#deadline(options);
     const index = await new Promise<number>((resolve, reject) => {
@@ -383,15 +386,15 @@ export class RaftNode {
     this.#arm();
     return this.#conditions.wait(() => this.#core.state.log.applied >= index, {
       deadlineMs,
-      what: `until entry ${index} is applied here`,
+      what: `entry ${index} to be applied`,
     });
   }
 
   /**
-   * On the leader: adds `id` as a learner, unless it is a member already. Resolves when that is committed.
+   * Leader only: adds `id` as a learner, unless it is already a member. Resolves when the change is committed.
    *
    * @throws {NotRaftLeaderError | MembershipChangeError} nothing was appended
-   * @throws {RaftTimeoutError} it may still happen
+   * @throws {RaftTimeoutError} the change may still be committed
    */
   addLearner(id: number, options: WaitOptions): Promise<void> {
     return this.#changeMembership({ addLearners: [id] }, {
@@ -401,8 +404,8 @@ export class RaftNode {
   }
 
   /**
-   * On the leader: makes a learner a voter, after it has caught up. Throws like `addLearner`, also if `isWanted` returns
-   * false by then.
+   * Leader only: promotes a learner to voter once it has caught up. Throws the same errors as `addLearner`. Also throws
+   * if `isWanted` returns false when the change is about to be proposed.
    */
   promote(id: number, options: WaitOptions & { isWanted?: () => boolean }): Promise<void> {
     return this.#changeMembership({ promote: [id] }, {
@@ -411,7 +414,7 @@ export class RaftNode {
     });
   }
 
-  /** On the leader: promotes learners and demotes voters in one change. Throws like `promote`. */
+  /** Leader only: promotes learners and demotes voters in one change. Throws the same errors as `promote`. */
   replaceVoters(
     { demote, promote }: { promote: readonly number[]; demote: readonly number[] },
     options: WaitOptions & { isWanted?: () => boolean },
@@ -423,7 +426,7 @@ export class RaftNode {
     });
   }
 
-  /** On the leader: removes a node. If that is the leader itself, it steps down. Throws like `addLearner`. */
+  /** Leader only: removes a node. A leader that removes itself steps down. Throws the same errors as `addLearner`. */
   removeNode(id: number, options: WaitOptions): Promise<void> {
     return this.#changeMembership({ remove: [id] }, {
       ...options,
@@ -432,7 +435,7 @@ export class RaftNode {
   }
 
   /**
-   * On the leader: transfers leadership to `to`. Resolves when `to` leads.
+   * Leader only: transfers leadership to `to`. Resolves when `to` is the leader.
    *
    * @throws {NotRaftLeaderError | MembershipChangeError | RaftTimeoutError}
    */
@@ -440,25 +443,25 @@ export class RaftNode {
     this.#mustLead();
     const core = this.#core;
     const { term } = core;
-    const refusal = core.transferLeadership(to);
-    if (refusal !== null) {
-      throw new MembershipChangeError(`Leadership can't be transferred: ${refusal}.`);
+    const rejection = core.transferLeadership(to);
+    if (rejection !== null) {
+      throw new MembershipChangeError(`Cannot transfer leadership: ${rejection}.`);
     }
     this.#schedule();
     await this.#conditions.wait(() => {
       if (core.leader === to) return true;
       if (core.term === term && core.state.transferee !== to) {
         throw new RaftTimeoutError(
-          `Node ${to} did not take over in time. The leader is unchanged.`,
+          `The leadership transfer to node ${to} timed out. The leader is unchanged.`,
         );
       }
       return false;
-    }, { deadlineMs: this.#deadline(options), what: `transfer of leadership to node ${to}` });
+    }, { deadlineMs: this.#deadline(options), what: `the leadership transfer to node ${to}` });
   }
 
   /**
-   * Proposes a change as soon as the core allows it. Resolves when its last configuration is committed. `isDone`: whether a
-   * configuration has it already; then nothing is proposed. `isWanted` is asked right before the proposal.
+   * Proposes a change as soon as the core allows it. Resolves when its final configuration is committed. Nothing is
+   * proposed if `isDone` is already true for the current configuration. `isWanted` is checked just before proposing.
    */
   async #changeMembership(
     change: MembershipChange,
@@ -477,14 +480,14 @@ export class RaftNode {
       if (isProposed) return false;
       this.#mustLead();
       if (isWanted?.() === false) {
-        throw new MembershipChangeError("The membership change is no longer wanted.");
+        throw new MembershipChangeError("The membership change is no longer needed.");
       }
       const result = this.#core.changeMembership(change);
       if (result.ok) {
         isProposed = true;
         this.#schedule();
       } else if (!result.mayRetry) {
-        throw new MembershipChangeError(`The membership change was refused: ${result.reason}.`);
+        throw new MembershipChangeError(`The membership change was rejected: ${result.reason}.`);
       }
       return false;
     }, {
@@ -498,7 +501,7 @@ export class RaftNode {
     if (this.#core.role !== "leader") throw new NotRaftLeaderError(this.#core.leader);
   }
 
-  /** Stops the node and rejects all waiting calls. Does not close the store. */
+  /** Stops the node and rejects all pending calls. Does not close the store. */
   stop(): Promise<void> {
     if (!this.#stopped) {
       this.#shutDown(new RaftStoppedError("The Raft node was stopped."));
@@ -535,7 +538,7 @@ export class RaftNode {
     return this.#options.clock.nowMs() + options.timeoutMs;
   }
 
-  /** Sees to it that there is a next tick. Those that a suspended process has missed are skipped. */
+  /** Schedules the next tick unless one is scheduled. Ticks that were missed during a process pause are skipped. */
   #arm(): void {
     if (this.#stopped) return;
     this.#tick ??= this.#options.clock.after(TICK_MS, () => this.#onTick());
@@ -554,14 +557,14 @@ export class RaftNode {
     if (!this.#isQuiescent()) this.#arm();
   }
 
-  /** A node that is alone and has no work needs no ticks. Any new call starts them again. */
+  /** An idle single-node group needs no ticks. Any new call restarts them. */
   #isQuiescent(): boolean {
     return isSoleLeader(this.#core) && this.#core.state.config.learners.length === 0 &&
       this.#lastWrite === null && this.#queue.length === 0 &&
       this.#proposals.size + this.#reads.size + this.#conditions.size === 0;
   }
 
-  /** Processes the core's output soon. All inputs in one turn of the event loop share a `Ready`. */
+  /** Schedules processing of the core's output. All inputs in one event loop turn share a `Ready`. */
   #schedule(): void {
     this.#arm();
     if (this.#drainScheduled || this.#stopped) return;
@@ -577,14 +580,14 @@ export class RaftNode {
     const nowMs = this.#options.clock.nowMs();
     this.#guard(() => {
       this.#proposeQueued();
-      this.#reads.ask(this.#core);
+      this.#reads.sendRequests(this.#core);
       for (let ready = this.#core.takeReady(); ready !== null; ready = this.#core.takeReady()) {
         this.#handle(ready);
         this.#maybeCompact();
       }
       this.#prepared = null;
       this.#contact.onProgress(this.#core, nowMs);
-      this.#reads.ask(this.#core);
+      this.#reads.sendRequests(this.#core);
       this.#conditions.check();
     });
     this.#maybeReport();
@@ -594,7 +597,7 @@ export class RaftNode {
     if (this.#queue.length === 0) return;
     const queue = this.#queue;
     this.#queue = [];
-    // The log keeps them for long. Those of other memory would keep all of that.
+    // Copy the commands. The log retains them for a long time, and a view would pin its entire underlying buffer.
     const proposal = this.#core.propose(copyToSharedBuffer(queue.map(({ command }) => command)));
     if (proposal.ok) {
       queue.forEach(({ deadlineMs, resolve, reject }, i) =>
@@ -643,7 +646,7 @@ export class RaftNode {
   }
 
   /**
-   * Sends messages for which there is nothing new to write. Earlier writes may still be pending, so it waits for them.
+   * Sends messages that need no new write, once all earlier writes are durable.
    */
   #sendWhenDurable(messages: readonly Message[]): void {
     const send = () => {
@@ -657,7 +660,7 @@ export class RaftNode {
     try {
       this.#options.send(message.to, encodeMessage(message));
     } catch (error) {
-      this.#options.logger.log("warn", "raft: could not send", {
+      this.#options.logger.log("warn", "raft: failed to send a message", {
         to: message.to,
         error: String(error),
       });
@@ -690,17 +693,17 @@ export class RaftNode {
 
   #compact(index: number, data: Uint8Array): void {
     if (data.length > MAX_SNAPSHOT_BYTES) {
-      // If the node stopped here, all nodes of the group would stop at the same entry. So we let the log grow.
+      // Failing here would stop every node of the group at the same entry, so let the log grow instead.
       const sizes = { snapshotBytes: data.length, snapshotBytesMax: MAX_SNAPSHOT_BYTES };
       this.#options.logger.log("error", "raft: snapshot too large, log not compacted", sizes);
-      const text = `the snapshot has ${data.length} bytes, and the limit is ${MAX_SNAPSHOT_BYTES}`;
+      const text = `snapshot size ${data.length} exceeds the limit of ${MAX_SNAPSHOT_BYTES} bytes`;
       return this.#options.onSnapshot?.(new Error(text));
     }
     this.#options.onSnapshot?.(null);
     this.#core.compact(index, data);
   }
 
-  /** An error in `work` is a bug or a corrupt state. Then the node stops, since continuing could do harm. */
+  /** Runs `work`, and stops the node if it throws. An error means a bug or corrupt state, so continuing is unsafe. */
   #guard(work: () => void): void {
     try {
       if (!this.#stopped) work();
@@ -712,7 +715,7 @@ export class RaftNode {
   #fail(error: Error): void {
     if (this.#failure !== null || this.#stopped) return;
     this.#failure = error;
-    this.#options.logger.log("error", "raft: stopped by an error", { error: error.message });
+    this.#options.logger.log("error", "raft: stopped after a fatal error", { error: error.message });
     this.#shutDown(this.#stoppedError());
     this.#durable.close();
     this.#maybeReport();
@@ -728,7 +731,7 @@ export class RaftNode {
   }
 }
 
-/** Writes a new group's first state. On a full disk this waits until there is room, or the signal aborts. */
+/** Writes a new group's initial state. On a full disk, waits for free space or until the signal aborts. */
 async function begin(
   log: DurableRaftLog,
   state: RestoredState,

@@ -41,7 +41,7 @@ class Client {
     this.group.clock.after(1 + this.group.random.below(20), () => this.#go());
   }
 
-  /** Checks that a read is linearizable: the node must have everything that was acknowledged before the read began. */
+  /** Checks that a read is linearizable: it must reflect everything that was acknowledged before it started. */
   #read(): void {
     const { node } = this.group.members[this.group.random.below(3)]!;
     if (node === null) return;
@@ -75,7 +75,7 @@ async function agreeAtEnd(group: PoweredGroup, client: Client): Promise<void> {
   for (const { node } of members) await node!.stop();
 }
 
-Deno.test("RaftNode on the real store keeps acknowledged commands after power losses", async () => {
+Deno.test("RaftNode on the real store preserves acknowledged commands across power losses", async () => {
   const budget = { what: "Raft groups with power losses", atLeast: 2, seconds: 4 };
   for (const seed of withinTime(seedsFrom(0), budget)) {
     const group = new PoweredGroup(seed, { snapshotEntries: 40, limits: { retainEntries: 10 } });
@@ -126,7 +126,7 @@ Deno.test("RaftNode on the real store waits while its disk is full, then continu
   await agreeAtEnd(group, client);
 });
 
-Deno.test("RaftNode stops if its disk has gone back to an older state, and the other nodes continue", async () => {
+Deno.test("RaftNode stops if its disk was rolled back, and the other nodes continue", async () => {
   const group = new PoweredGroup("went back");
   const { clock } = group;
   await group.start();
@@ -147,8 +147,8 @@ Deno.test("RaftNode stops if its disk has gone back to an older state, and the o
   await clock.runFor(1000);
   const { failure, lastIndex } = node!.status;
   assert.equal(failure?.name, "RaftRollbackError");
-  assert.match(failure.message, new RegExp(`to node 1, but they end at ${lastIndex}`));
-  // Node 3 doesn't answer any more, so both other nodes are needed.
+  assert.match(failure.message, new RegExp(`to node 1, but its log ends at ${lastIndex}`));
+  // Node 3 no longer replies, so the quorum needs both other nodes.
   await propose("without it");
   group.powerOff(2);
   await assert.rejects(clock.settle(first.propose(bytes("alone"), WAIT)));

@@ -19,7 +19,7 @@ import { MemoryLogStore, NodeGroup } from "../tests/helpers/raft/mod.ts";
 const bytes = (text: string) => new TextEncoder().encode(text);
 const WAIT = { timeoutMs: 5000 };
 
-Deno.test("RaftNode leads alone after a bootstrap, and does one append per proposal", async () => {
+Deno.test("RaftNode is the sole leader after a bootstrap, and does one append per proposal", async () => {
   await using group = new NodeGroup(1);
   const { node, store, machine } = await group.start(1, { bootstrap: true });
   await group.until(() => node.status.applied === 2);
@@ -31,7 +31,7 @@ Deno.test("RaftNode leads alone after a bootstrap, and does one append per propo
   assert.deepEqual(machine.commands, ["a"]);
 });
 
-Deno.test("RaftNode does one append for all proposals of a turn", async () => {
+Deno.test("RaftNode batches all proposals of a turn into one append", async () => {
   await using group = new NodeGroup(1);
   const { node, store } = await group.start(1, { bootstrap: true });
   await group.until(() => node.status.applied === 2);
@@ -58,7 +58,7 @@ Deno.test("RaftNode joins as a learner, is promoted, and applies the same comman
   assert.deepEqual(group.logs, []);
 });
 
-Deno.test("RaftNode replaces a dead leader within 1.5 s without losing commands", async () => {
+Deno.test("RaftNode replaces a failed leader within 1.5 s without losing commands", async () => {
   for (let seed = 0; seed < 20; seed++) {
     await using group = await NodeGroup.ofVoters(3, seed);
     await group.run(group.members.get(1)!.node.propose(bytes("kept"), WAIT));
@@ -75,7 +75,7 @@ Deno.test("RaftNode replaces a dead leader within 1.5 s without losing commands"
   }
 });
 
-Deno.test("RaftNode keeps durable entries after a restart, and catches up", async () => {
+Deno.test("RaftNode recovers durable entries after a restart, and catches up", async () => {
   await using group = await NodeGroup.ofVoters(3, 3);
   await group.run(group.members.get(1)!.node.propose(bytes("a"), WAIT));
   group.crash(3);
@@ -102,7 +102,7 @@ Deno.test("RaftNode continues after all nodes have crashed", async () => {
   assert.equal(group.leader()!.machine.restores, 1);
 });
 
-Deno.test("RaftNode.propose() on a follower names the leader", async () => {
+Deno.test("RaftNode.propose() on a follower reports the leader's id", async () => {
   await using group = await NodeGroup.ofVoters(3, 5);
   await group.for(300);
   const error = await group.members.get(2)!.node.propose(bytes("x"), WAIT).catch((error) => error);
@@ -110,7 +110,7 @@ Deno.test("RaftNode.propose() on a follower names the leader", async () => {
   assert.equal(error.leader, 1);
 });
 
-Deno.test("RaftNode.propose() refuses a command that is too large, and too many uncommitted bytes", async () => {
+Deno.test("RaftNode.propose() enforces the limits on command size and uncommitted bytes", async () => {
   await using group = await NodeGroup.ofVoters(3, 5, { limits: { uncommittedBytes: 1000 } });
   const { node } = group.members.get(1)!;
   await assert.rejects(
@@ -137,7 +137,7 @@ Deno.test("RaftNode.propose() fails if another leader's entry is committed at th
   assert.deepEqual(group.members.get(1)!.machine.commands, ["won"]);
 });
 
-Deno.test("RaftNode.propose() without a majority ends with an unknown outcome", async () => {
+Deno.test("RaftNode.propose() without a quorum fails with an unknown outcome", async () => {
   await using group = await NodeGroup.ofVoters(3, 7);
   group.cut.add("1");
   await assert.rejects(
@@ -147,7 +147,7 @@ Deno.test("RaftNode.propose() without a majority ends with an unknown outcome", 
   assert.ok(group.members.get(1)!.node.quorumContactMs() > 200);
 });
 
-Deno.test("RaftNode reports contact after a cut only when it has applied what was decided meanwhile", async () => {
+Deno.test("RaftNode reports quorum contact after a network partition only once it has caught up", async () => {
   for (let seed = 0; seed < 20; seed++) {
     await using group = await NodeGroup.ofVoters(3, seed);
     const { node, machine } = group.members.get(3)!;
@@ -216,7 +216,7 @@ Deno.test("RaftNode.removeNode() removes a follower, then the leader itself", as
   await group.run(group.leader()!.node.propose(bytes("alone"), WAIT));
 });
 
-Deno.test("RaftNode's membership calls can be repeated, and wait for each other", async () => {
+Deno.test("RaftNode's membership calls are idempotent and serialized", async () => {
   await using group = await NodeGroup.ofVoters(3, 12);
   const { node } = group.members.get(1)!;
   await group.start(4);
@@ -242,7 +242,7 @@ Deno.test("RaftNode.promote() times out if the learner is unreachable", async ()
   assert.deepEqual(node.status.config.learners, [4]);
 });
 
-Deno.test("RaftNode.promote() gives no vote that is no longer wanted when it becomes possible", async () => {
+Deno.test("RaftNode.promote() aborts if the promotion is no longer needed when it becomes possible", async () => {
   await using group = await NodeGroup.ofVoters(1, 16);
   const { node } = group.members.get(1)!;
   await group.start(2);
@@ -259,7 +259,7 @@ Deno.test("RaftNode.promote() gives no vote that is no longer wanted when it bec
   assert.deepEqual(node.status.config.voters, [1]);
 });
 
-Deno.test("RaftNode gets a snapshot in pieces if it needs entries that are compacted", async () => {
+Deno.test("RaftNode receives a snapshot in chunks if it needs compacted entries", async () => {
   await using group = await NodeGroup.ofVoters(3, 14, {
     snapshotEntries: 10,
     limits: { retainEntries: 3, snapshotChunkBytes: 16 },
@@ -279,14 +279,14 @@ Deno.test("RaftNode gets a snapshot in pieces if it needs entries that are compa
   assert.deepEqual(again.machine.commands, group.members.get(1)!.machine.commands);
 });
 
-Deno.test("RaftNode encodes and decodes a snapshot in steps, and applies commands meanwhile", async () => {
+Deno.test("RaftNode encodes and decodes a snapshot incrementally, and applies commands concurrently", async () => {
   await using group = await NodeGroup.ofVoters(3, 14, {
     snapshotEntries: 10,
     limits: { retainEntries: 3, snapshotChunkBytes: 16 },
   });
   const { machine: own, node } = group.members.get(1)!, late = group.members.get(3)!;
   let isHeld = true, decodingSteps = 0;
-  // The clock stands still while steps follow each other, so each one takes a millisecond here.
+  // The simulated clock does not advance between steps, so make each step take a millisecond.
   const { turns } = group.clock;
   turns.next = () => sleep(group.clock, 1);
   const encode = own.snapshot.bind(own);
@@ -314,7 +314,7 @@ Deno.test("RaftNode encodes and decodes a snapshot in steps, and applies command
   assert.deepEqual([decodingSteps, late.machine.restores], [500, 1]);
 });
 
-Deno.test("RaftNode keeps its log short on disk and in memory", async () => {
+Deno.test("RaftNode bounds the size of its log on disk and in memory", async () => {
   await using group = new NodeGroup(15, { snapshotEntries: 100, limits: { retainEntries: 10 } });
   const { node, store } = await group.start(1, { bootstrap: true });
   await group.until(() => node.status.role === "leader");
@@ -389,7 +389,7 @@ Deno.test("RaftNode waits while its disk is full", async () => {
   await group.until(() => again.machine.commands.length === 1);
 });
 
-Deno.test("RaftNode.open() waits for room for a new group's first record, until its signal aborts", async () => {
+Deno.test("RaftNode.open() waits for free space to bootstrap a group, until its signal aborts", async () => {
   await using group = new NodeGroup(17);
   const store = new MemoryLogStore();
   store.create("raft/log").failure = new DiskFullError("no room");
@@ -451,7 +451,7 @@ Deno.test("RaftNode acknowledges entries only when they are durable", async () =
   await group.run(proposal);
 });
 
-Deno.test("RaftNode.stop() rejects waiting calls", async () => {
+Deno.test("RaftNode.stop() rejects pending calls", async () => {
   await using group = await NodeGroup.ofVoters(3, 20);
   group.cut.add("2").add("3");
   const { node } = group.members.get(1)!;
@@ -482,7 +482,7 @@ function slowDown(group: NodeGroup, store: MemoryLogStore, syncMs: number): void
   sync();
 }
 
-Deno.test("RaftNode elects a leader although syncs take longer than an election timeout", async () => {
+Deno.test("RaftNode elects a leader even if syncs take longer than an election timeout", async () => {
   await using group = await NodeGroup.ofVoters(3, 31);
   for (const { store } of group.members.values()) slowDown(group, store, 800);
   const first = group.leader()!;
@@ -493,7 +493,7 @@ Deno.test("RaftNode elects a leader although syncs take longer than an election 
   await group.run(group.leader()!.node.propose(new Uint8Array(1), { timeoutMs: 30_000 }));
 });
 
-Deno.test("RaftNode reports contact after a cut although messages are slow", async () => {
+Deno.test("RaftNode regains quorum contact after a network partition despite high latency", async () => {
   await using group = await NodeGroup.ofVoters(3, 32);
   group.latencyMs = 200;
   await group.for(3000);

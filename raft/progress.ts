@@ -1,9 +1,9 @@
 /**
- * What the leader knows about one follower, and how much it may send to it. A follower is in one of three states:
+ * The leader's view of one follower's replication progress, with flow control. A follower is in one of three states:
  *
- * - *probe*: the leader doesn't know where the logs agree. It sends one message and waits for the answer.
- * - *replicate*: messages are pipelined within a window. The leader doesn't wait for answers (thesis §10.2.1).
- * - *snapshot*: the entries that the follower needs are compacted. It gets the snapshot in pieces.
+ * - *probe*: the last matching index is unknown. The leader sends one message and waits for the reply.
+ * - *replicate*: messages are pipelined within a window, without waiting for replies (thesis §10.2.1).
+ * - *snapshot*: the entries that the follower needs were compacted. The leader sends the snapshot in chunks.
  *
  * @module
  */
@@ -15,27 +15,27 @@ export type ProgressState = "probe" | "replicate" | "snapshot";
 
 export class Progress {
   state: ProgressState = "probe";
-  /** The last entry that is certainly durable on the follower and equal to ours. */
+  /** The highest index up to which the follower's durable log is known to match the leader's. */
   match: number;
-  /** Next entry to send. */
+  /** Index of the next entry to send. */
   next: number;
-  /** In *probe*: a message was sent. Its answer, or the next heartbeat reply, allows another one. */
+  /** In *probe*: whether a message is in flight. Its reply, or the next heartbeat reply, allows another one. */
   probeSent = false;
-  /** The follower has answered since the last quorum check. Starts as true, to give a new leader time. */
+  /** Whether the follower has replied since the last quorum check. Initially true, as a new leader's grace period. */
   recentlyActive = true;
-  /** Quorum checks since its last answer. */
+  /** Number of quorum checks since the follower's last reply. */
   #missedChecks = Infinity;
-  /** Quorum checks since it last confirmed an entry, while it lacked committed ones. Its disk may hang. */
+  /** Consecutive quorum checks in which the follower lacked committed entries and made no progress. */
   #stalledChecks = 0;
   #checkedMatch = 0;
-  /** The last heartbeat round that it has answered. */
+  /** The latest heartbeat round that the follower has acknowledged. */
   ackedRound = 0;
-  /** The committed index in the last message to it. */
+  /** The commit index in the last append message to the follower. */
   sentCommitted = 0;
-  /** In *snapshot*: the snapshot, and the offset of the next piece. */
+  /** In *snapshot*: the snapshot being sent, and the offset of the next chunk. */
   snapshot: Snapshot | null = null;
   snapshotOffset = 0;
-  /** Ticks since the last piece was sent. */
+  /** Ticks since the last chunk was sent. */
   chunkAgeTicks = 0;
   readonly inflight: InflightWindow;
 
@@ -45,8 +45,8 @@ export class Progress {
     this.inflight = new InflightWindow(options.limits);
   }
 
-  /** It has answered this leader within the last two election timeouts. */
-  get isHeard(): boolean {
+  /** Whether the follower has replied to this leader within the last two election timeouts. */
+  get hasRecentContact(): boolean {
     return this.#missedChecks < 2;
   }
 
@@ -55,12 +55,12 @@ export class Progress {
     this.#missedChecks = 0;
   }
 
-  /** For how many quorum checks it has confirmed nothing, though it lacks committed entries. */
+  /** Consecutive quorum checks without progress despite missing committed entries. It suggests a stalled disk. */
   get stalledChecks(): number {
     return this.#stalledChecks;
   }
 
-  /** Call this after each quorum check. `committed`: the last committed entry. */
+  /** Called after each quorum check, with the leader's commit index. */
   onChecked(committed: number): void {
     this.recentlyActive = false;
     this.#missedChecks++;
@@ -97,7 +97,7 @@ export class Progress {
     this.inflight.clear();
   }
 
-  /** The follower has all entries up to `index`. Returns whether that is new. */
+  /** Records that the follower has all entries up to `index`. Returns whether `match` advanced. */
   maybeMatch(index: number): boolean {
     if (index <= this.match) return false;
     this.match = index;
@@ -133,7 +133,7 @@ export class InflightWindow {
     this.#bytes += bytes;
   }
 
-  /** Removes all messages that end at or before `index`, since they have arrived. */
+  /** Frees all messages that end at or before the acknowledged `index`. */
   freeTo(index: number): void {
     let count = 0;
     while (count < this.#messages.length && this.#messages[count]!.lastIndex <= index) {
@@ -143,7 +143,7 @@ export class InflightWindow {
     if (count > 0) this.#messages.splice(0, count);
   }
 
-  /** Removes the oldest message, which may be lost. This makes room for one more, whose answer will show it. */
+  /** Frees the oldest message, which may have been lost. The reply to the next message reveals any loss. */
   freeOldest(): void {
     const oldest = this.#messages.shift();
     if (oldest) this.#bytes -= oldest.bytes;

@@ -4,7 +4,7 @@ import { InflightWindow, Progress } from "./progress.ts";
 
 const limits = { ...DEFAULT_LIMITS, inflightMessages: 3, inflightBytes: 100 };
 
-Deno.test("InflightWindow limits messages and bytes, and frees space when messages arrive", () => {
+Deno.test("InflightWindow limits messages and bytes, and frees acknowledged messages", () => {
   const window = new InflightWindow(limits);
   window.add(1, 10);
   window.add(3, 10);
@@ -34,12 +34,12 @@ Deno.test("Progress pauses after one message in probe, and with a full window in
   assert.deepEqual([progress.next, progress.paused], [8, false]);
   for (let i = 0; i < 3; i++) progress.inflight.add(8 + i, 1);
   assert.ok(progress.paused);
-  // It never goes back before the entries that the follower certainly has.
+  // `next` never falls below `match` + 1.
   progress.becomeProbe(2);
   assert.deepEqual([progress.next, progress.paused, progress.inflight.count], [8, false, 0]);
 });
 
-Deno.test("Progress counts the checks in which a follower confirmed nothing, though it lacks entries", () => {
+Deno.test("Progress counts the quorum checks in which a lagging follower made no progress", () => {
   const progress = new Progress({ next: 5, match: 4, limits });
   const check = (committed: number) => {
     progress.onChecked(committed);

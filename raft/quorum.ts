@@ -1,5 +1,5 @@
 /**
- * Computes what a quorum agrees on. In a joint configuration, that is a majority of both halves (thesis §3.6.2, §4.3).
+ * Quorum calculations. In a joint configuration, a quorum is a majority of each half (thesis §3.6.2, §4.3).
  *
  * @module
  */
@@ -15,8 +15,9 @@ export function majorityOf(size: number): number {
 }
 
 /**
- * The largest value that a majority has reached. For `[7, 3, 5]` it is 5. Without values it is `Infinity`, so that an empty
- * half of a configuration has no effect. It creates nothing: leaders of segments ask it at each answer of a replica.
+ * Returns the largest value that a majority has reached: 5 for `[7, 3, 5]`. Returns `Infinity` for no values, so that
+ * an empty half of a configuration has no effect. Does not allocate, because segment leaders call it for every replica
+ * response.
  */
 export function majorityValue(values: readonly number[]): number {
   if (values.length === 0) return Infinity;
@@ -38,12 +39,12 @@ export function quorumValue(config: Configuration, valueOf: (id: number) => numb
   );
 }
 
-/** Whether all nodes of a quorum are like this. */
+/** Whether the voters that satisfy the predicate form a quorum. */
 export function hasQuorum(config: Configuration, isOne: (id: number) => boolean): boolean {
   return quorumValue(config, (id) => isOne(id) ? 1 : 0) >= 1;
 }
 
-/** The state of an election. Voters that have not answered are missing in `votes`. */
+/** Tallies an election. Voters that have not replied are absent from `votes`. */
 export function voteResult(
   config: Configuration,
   votes: ReadonlyMap<number, boolean>,

@@ -1,9 +1,9 @@
 /**
- * Measures how long ago this node certainly had contact with a majority. Leases use it, which make a node stop early if
- * it is cut off. Safety does not depend on it.
+ * Measures the time since this node's last confirmed contact with a quorum. Leader leases use it to stop an isolated
+ * node early. Safety does not depend on it.
  *
- * After a cut, a node hears from the leader before it knows what was decided meanwhile. So its contact counts only
- * after it has applied those decisions.
+ * When a network partition heals, a node receives messages from the leader before it has the entries that were
+ * committed in the meantime. Contact therefore counts only after the node has applied those entries.
  *
  * @module
  */
@@ -13,29 +13,29 @@ import type { Message } from "./messages.ts";
 
 /** Options of {@link QuorumContact}. */
 export interface QuorumContactOptions {
-  /** After a longer silence this node may have missed what was decided, even in the same term; milliseconds. */
-  silenceMsMax: number;
+  /** After a longer gap in contact (ms), this node may have missed committed entries, even within one term. */
+  contactGapMsMax: number;
   /** Resolves when this node has applied everything that was committed before the call. Rejects after `timeoutMs`. */
   catchUp: (timeoutMs: number) => Promise<unknown>;
 }
 
 /**
- * Time limit for catching up. It is longer than the silences that matter, since answers may be slow over busy or long
- * links. With a shorter limit such a node might never hold a lease again. A late answer is still valid, unless there
- * was another silence.
+ * Timeout for catching up. It exceeds `contactGapMsMax`, because replies can be slow on congested or distant links.
+ * With a shorter timeout, such a node might never regain its lease. A late reply is still valid unless contact was
+ * lost again.
  */
 const CATCH_UP_MS = 5000;
 
-/** See the top of this file. */
+/** Tracks quorum contact for `RaftNode`, which reports every message and every step of the core to it. */
 export class QuorumContact {
   readonly #options: QuorumContactOptions;
-  /** The last contact that counts. */
+  /** Time of the last contact at which this node was caught up. */
   #contactMs = -Infinity;
-  /** The last contact. */
-  #heardMs = -Infinity;
-  /** How many silences were longer than `silenceMsMax`. */
-  #silences = 0;
-  #knowsAll = false;
+  /** Time of the last contact, caught up or not. */
+  #lastContactMs = -Infinity;
+  /** Number of times contact was lost: gaps longer than `contactGapMsMax`, and term changes. */
+  #contactLosses = 0;
+  #isCaughtUp = false;
   #isCatchingUp = false;
   /** When each unconfirmed heartbeat round was sent. */
   #rounds: { round: number; sentMs: number }[] = [];
@@ -47,7 +47,7 @@ export class QuorumContact {
     this.#options = options;
   }
 
-  /** Call this after the core has handled a message. */
+  /** Called after the core has handled a message. */
   onMessage(core: RaftCore, message: Message, nowMs: number): void {
     if (core.role !== "follower" || core.leader !== message.from || core.term !== message.term) {
       return;
@@ -55,10 +55,10 @@ export class QuorumContact {
     if (
       message.type === "Heartbeat" || message.type === "AppendRequest" ||
       message.type === "SnapshotChunk"
-    ) this.#hear(nowMs, core.term);
+    ) this.#recordContact(nowMs, core.term);
   }
 
-  /** Call this after the core has done any work. `nowMs` is the time before that work. */
+  /** Called after the core has done any work. `nowMs` is the time before that work. */
   onProgress(core: RaftCore, nowMs: number): void {
     if (core.role !== "leader") {
       if (this.#rounds.length > 0) this.#rounds = [];
@@ -68,15 +68,15 @@ export class QuorumContact {
     if (this.#leadTerm !== term) {
       // A majority has just voted for this node.
       this.#leadTerm = term;
-      this.#hear(nowMs, term);
+      this.#recordContact(nowMs, term);
       this.#rounds = [];
     }
     if (round > (this.#rounds[this.#rounds.length - 1]?.round ?? quorumRound)) {
       this.#rounds.push({ round, sentMs: nowMs });
     }
-    // Count from when the round was sent, since an answer may have been in flight for long.
+    // Measure from when the round was sent, because a reply may have been delayed.
     while (this.#rounds.length > 0 && this.#rounds[0]!.round <= quorumRound) {
-      this.#hear(this.#rounds.shift()!.sentMs, term);
+      this.#recordContact(this.#rounds.shift()!.sentMs, term);
     }
   }
 
@@ -85,33 +85,33 @@ export class QuorumContact {
   }
 
   /**
-   * ⛔ A new term counts as a silence. An election needs no timeout (`RaftNode.onLeaderDown`), so a cut of a tenth of a
-   * second is enough for others to take over what this node leads.
+   * ⛔ A new term counts as lost contact. An election can start without a timeout (`RaftNode.onLeaderDown`), so a
+   * network partition of 100 ms is enough for this node's segments to fail over.
    */
-  #hear(atMs: number, term: number): void {
-    if (term !== this.#term || atMs - this.#heardMs > this.#options.silenceMsMax) {
+  #recordContact(atMs: number, term: number): void {
+    if (term !== this.#term || atMs - this.#lastContactMs > this.#options.contactGapMsMax) {
       this.#term = term;
-      this.#silences++;
-      this.#knowsAll = false;
+      this.#contactLosses++;
+      this.#isCaughtUp = false;
     }
-    this.#heardMs = Math.max(this.#heardMs, atMs);
-    if (this.#knowsAll) this.#contactMs = this.#heardMs;
+    this.#lastContactMs = Math.max(this.#lastContactMs, atMs);
+    if (this.#isCaughtUp) this.#contactMs = this.#lastContactMs;
     else if (!this.#isCatchingUp) this.#catchUp();
   }
 
   async #catchUp(): Promise<void> {
     this.#isCatchingUp = true;
-    const silences = this.#silences;
+    const contactLosses = this.#contactLosses;
     const isDone = await this.#options.catchUp(CATCH_UP_MS).then(() => true, () => false);
     this.#isCatchingUp = false;
-    // If this failed, the next message tries again.
-    if (!isDone || silences !== this.#silences) return;
-    this.#knowsAll = true;
-    this.#contactMs = this.#heardMs;
+    // On failure, the next message triggers a retry.
+    if (!isDone || contactLosses !== this.#contactLosses) return;
+    this.#isCaughtUp = true;
+    this.#contactMs = this.#lastContactMs;
   }
 }
 
-/** Whether this node leads and is the only voter. */
+/** Whether this node is the leader and the only voter. */
 export function isSoleLeader(core: RaftCore): boolean {
   const { config, id } = core.state;
   return core.role === "leader" && config.votersOutgoing.length === 0 &&

@@ -44,7 +44,7 @@ Deno.test("quorumValue() is the largest value that majorities of both halves hav
   }));
 });
 
-Deno.test("voteResult() is pending only while missing answers can change it", () => {
+Deno.test("voteResult() is pending only while missing votes can change the result", () => {
   fc.assert(fc.property(half, half, answers, (voters, outgoing, answers) => {
     const votes = new Map<number, boolean>();
     answers.forEach((answer, id) => {

@@ -4,10 +4,10 @@
  * ```text
  *   base │ entries …                                   last
  *        │      applied ≤ committed ≤ last
- *        │      stable  ≤ handed out ≤ last
+ *        │      stable  ≤ submitted ≤ last
  * ```
  *
- * Committed and stable are independent, since a majority of other disks may be faster than this node's.
+ * `committed` and `stable` are independent, because a majority of other disks may be faster than the local one.
  *
  * @module
  */
@@ -16,13 +16,13 @@ import { assert } from "../world/mod.ts";
 import type { Entry } from "./entry.ts";
 import { ENTRY_OVERHEAD_BYTES } from "./limits.ts";
 
-/** An index and its term. Logs are compared by the place of their last entry (paper §5.4.1). */
+/** An index and its term. Logs are compared by the location of their last entry (paper §5.4.1). */
 export interface LogLocation {
   readonly index: number;
   readonly term: number;
 }
 
-/** The size of an entry, as it counts in all byte limits. */
+/** The size of an entry for all byte limits, including overhead. */
 export function entryBytes(entry: Entry): number {
   return entry.data.length + ENTRY_OVERHEAD_BYTES;
 }
@@ -34,12 +34,12 @@ export class RaftLog {
   #entries: Entry[];
   #committed: number;
   #applied: number;
-  /** The first entry that was not passed to the disk yet. */
-  #handOutFrom: number;
+  /** Index of the first entry that has not been submitted for writing. */
+  #submitFrom: number;
   /** The last entry that is durable on this node. */
   #stable: number;
 
-  /** All given entries are on disk already. */
+  /** The given entries must already be durable. */
   constructor(
     base: LogLocation,
     options: { entries: readonly Entry[]; committed: number; applied: number },
@@ -50,7 +50,7 @@ export class RaftLog {
     this.#committed = options.committed;
     this.#applied = options.applied;
     this.#stable = this.lastIndex;
-    this.#handOutFrom = this.lastIndex + 1;
+    this.#submitFrom = this.lastIndex + 1;
     let index = base.index, term = base.term;
     for (const entry of this.#entries) {
       assert(entry.index === ++index, `entry ${entry.index} has index ${index}`);
@@ -82,12 +82,12 @@ export class RaftLog {
   get stable(): number {
     return this.#stable;
   }
-  /** How many entries are in memory. */
+  /** Number of entries in memory. */
   get length(): number {
     return this.#entries.length;
   }
 
-  /** `undefined` before the base and after the end. */
+  /** Returns the term at `index`, or `undefined` before the base and after the last entry. */
   termAt(index: number): number | undefined {
     if (index === this.#baseIndex) return this.#baseTerm;
     return this.#entries[index - this.#baseIndex - 1]?.term;
@@ -97,10 +97,10 @@ export class RaftLog {
     return this.#entries[index - this.#baseIndex - 1];
   }
 
-  /** Whether a candidate with this last entry may have the vote (paper §5.4.1). */
-  isUpToDate(place: LogLocation): boolean {
-    return place.term > this.lastTerm ||
-      (place.term === this.lastTerm && place.index >= this.lastIndex);
+  /** Whether a log that ends at this location is at least as up to date as this log (paper §5.4.1). */
+  isUpToDate(location: LogLocation): boolean {
+    return location.term > this.lastTerm ||
+      (location.term === this.lastTerm && location.index >= this.lastIndex);
   }
 
   /** Appends entries, which must follow the last one. */
@@ -117,13 +117,13 @@ export class RaftLog {
     assert(index > this.#committed, `entry ${index} is not committed, so it may be truncated`);
     this.#entries.length = index - this.#baseIndex - 1;
     this.#stable = Math.min(this.#stable, index - 1);
-    this.#handOutFrom = Math.min(this.#handOutFrom, index);
+    this.#submitFrom = Math.min(this.#submitFrom, index);
   }
 
-  /** Entries from `index` on, as many as fit in `maxBytes`, but at least one. */
+  /** Returns entries starting at `index`, up to `maxBytes`. The first entry is returned regardless of its size. */
   slice(index: number, maxBytes: number): Entry[] {
     const start = index - this.#baseIndex - 1;
-    assert(start >= 0, `entry ${index} is still held`);
+    assert(start >= 0, `entry ${index} has not been compacted`);
     let end = start, bytes = 0;
     while (end < this.#entries.length) {
       bytes += entryBytes(this.#entries[end]!);
@@ -133,15 +133,15 @@ export class RaftLog {
     return this.#entries.slice(start, end);
   }
 
-  /** Returns the entries that were not passed to the disk yet. Each entry is returned only once. */
-  handOut(): Entry[] {
-    const start = this.#handOutFrom - this.#baseIndex - 1;
+  /** Returns the entries that have not been submitted for writing, and marks them as submitted. */
+  takeUnsubmitted(): Entry[] {
+    const start = this.#submitFrom - this.#baseIndex - 1;
     if (start >= this.#entries.length) return [];
-    this.#handOutFrom = this.lastIndex + 1;
+    this.#submitFrom = this.lastIndex + 1;
     return this.#entries.slice(start);
   }
 
-  /** Returns the next committed entries, at most `maxEntries`, and counts them as applied. */
+  /** Returns up to `maxEntries` committed entries that are not yet applied, and marks them as applied. */
   takeCommitted(maxEntries: number): Entry[] {
     if (this.#applied === this.#committed) return [];
     const start = this.#applied - this.#baseIndex;
@@ -150,7 +150,7 @@ export class RaftLog {
     return this.#entries.slice(start, end);
   }
 
-  /** Returns whether the committed index has increased. */
+  /** Advances the commit index. Returns whether it increased. */
   commitTo(index: number): boolean {
     assert(
       index <= this.lastIndex,
@@ -161,23 +161,23 @@ export class RaftLog {
     return true;
   }
 
-  /** Marks everything up to this place as durable, if the place is still part of the log. */
-  stableTo(place: LogLocation): void {
-    if (this.termAt(place.index) === place.term) this.#stable = Math.max(this.#stable, place.index);
+  /** Marks all entries up to this location as durable, if the log still contains it. */
+  stableTo(location: LogLocation): void {
+    if (this.termAt(location.index) === location.term) this.#stable = Math.max(this.#stable, location.index);
   }
 
   /**
-   * The last entry at or before `index` whose term is at most `term`. After a refused append, the logs can only agree
-   * there or earlier. So one step skips all conflicting entries of a term (paper §5.3). The follower uses this for its
-   * hint, and the leader to find the hint's place in its own log.
+   * Returns the last entry at or before `index` whose term is at most `term`. After a rejected append, the logs can
+   * match only there or earlier, so one step skips all conflicting entries of a term (paper §5.3). The follower uses
+   * this to compute its hint, and the leader to locate the hint in its own log.
    */
-  lastNotAbove(index: number, term: number): LogLocation {
+  findConflictByTerm(index: number, term: number): LogLocation {
     let at = Math.min(index, this.lastIndex);
     while (at > this.#baseIndex && this.termAt(at)! > term) at--;
     return { index: at, term: this.termAt(at) ?? 0 };
   }
 
-  /** The index up to which the log can be compacted after a snapshot at `index`. Lagging followers need the rest. */
+  /** The index up to which to compact after a snapshot at `index`. Later entries are retained for slow followers. */
   retentionIndex(index: number, keep: { entries: number; bytes: number }): number {
     let at = index, bytes = 0;
     while (at > this.#baseIndex && index - at < keep.entries) {
@@ -192,19 +192,19 @@ export class RaftLog {
   compactTo(index: number): void {
     if (index <= this.#baseIndex) return;
     assert(index <= this.#applied, "only applied entries are compacted");
-    assert(index < this.#handOutFrom, "compacted entries were passed to the disk");
+    assert(index < this.#submitFrom, "compacted entries have been submitted for writing");
     this.#baseTerm = this.termAt(index)!;
     this.#entries.splice(0, index - this.#baseIndex);
     this.#baseIndex = index;
   }
 
-  /** Replaces the whole log by a snapshot (paper §7). */
-  reset(place: LogLocation): void {
-    this.#baseIndex = place.index;
-    this.#baseTerm = place.term;
+  /** Replaces the entire log with a snapshot (paper §7). */
+  reset(location: LogLocation): void {
+    this.#baseIndex = location.index;
+    this.#baseTerm = location.term;
     this.#entries = [];
-    this.#committed = this.#applied = place.index;
-    this.#handOutFrom = place.index + 1;
+    this.#committed = this.#applied = location.index;
+    this.#submitFrom = location.index + 1;
     // Nothing counts as durable until the snapshot is.
     this.#stable = 0;
   }

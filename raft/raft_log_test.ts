@@ -18,18 +18,18 @@ function logOf(terms: readonly number[], committed = 0): RaftLog {
   });
 }
 
-Deno.test("RaftLog.lastNotAbove() skips whole terms, for any two logs", () => {
+Deno.test("RaftLog.findConflictByTerm() skips whole terms, for any two logs", () => {
   const terms = fc.array(fc.integer({ min: 1, max: 6 }), { minLength: 1, maxLength: 12 })
     .map((list) => list.sort());
   fc.assert(fc.property(terms, terms, (leaderTerms, followerTerms) => {
     const leader = logOf(leaderTerms);
     const follower = logOf(followerTerms);
-    // Do the same steps as replication.ts until the logs agree.
+    // Repeat the steps of replication.ts until the logs match.
     let index = leader.lastIndex;
     let rounds = 0;
     while (follower.termAt(index) !== leader.termAt(index)) {
-      const hint = follower.lastNotAbove(index, leader.termAt(index)!);
-      index = Math.min(index - 1, leader.lastNotAbove(hint.index, hint.term).index);
+      const hint = follower.findConflictByTerm(index, leader.termAt(index)!);
+      index = Math.min(index - 1, leader.findConflictByTerm(hint.index, hint.term).index);
       rounds++;
     }
     const distinct = new Set([...leaderTerms, ...followerTerms]).size;
@@ -37,10 +37,10 @@ Deno.test("RaftLog.lastNotAbove() skips whole terms, for any two logs", () => {
   }));
 });
 
-Deno.test("RaftLog.stableTo() ignores a place that is no longer part of the log", () => {
+Deno.test("RaftLog.stableTo() ignores a location that is no longer in the log", () => {
   const log = logOf([1], 1);
   log.append([entry(2, 1), entry(3, 1)]);
-  log.handOut();
+  log.takeUnsubmitted();
   log.truncateFrom(2);
   log.append([entry(2, 2)]);
   log.stableTo({ index: 2, term: 1 });
@@ -49,14 +49,14 @@ Deno.test("RaftLog.stableTo() ignores a place that is no longer part of the log"
   assert.equal(log.stable, 2);
 });
 
-Deno.test("RaftLog.handOut() returns each entry once, including replaced ones", () => {
+Deno.test("RaftLog.takeUnsubmitted() returns each entry once, including replaced ones", () => {
   const log = logOf([1], 1);
   log.append([entry(2, 1), entry(3, 1)]);
-  assert.deepEqual(log.handOut().map(({ index }) => index), [2, 3]);
-  assert.deepEqual(log.handOut(), []);
+  assert.deepEqual(log.takeUnsubmitted().map(({ index }) => index), [2, 3]);
+  assert.deepEqual(log.takeUnsubmitted(), []);
   log.truncateFrom(3);
   log.append([entry(3, 2), entry(4, 2)]);
-  assert.deepEqual(log.handOut().map(({ index }) => index), [3, 4]);
+  assert.deepEqual(log.takeUnsubmitted().map(({ index }) => index), [3, 4]);
 });
 
 Deno.test("RaftLog.slice() is limited by bytes, but returns at least one entry", () => {
@@ -76,7 +76,7 @@ Deno.test("RaftLog.takeCommitted() returns each committed entry once, in limited
   assert.deepEqual(log.takeCommitted(3), []);
 });
 
-Deno.test("RaftLog.compactTo() removes entries, but keeps the place of the last one", () => {
+Deno.test("RaftLog.compactTo() removes entries, but retains the index and term of the last one", () => {
   const log = logOf([1, 2, 2, 3], 3);
   log.takeCommitted(10);
   assert.equal(log.retentionIndex(3, { entries: 1, bytes: Infinity }), 2);
@@ -91,7 +91,7 @@ Deno.test("RaftLog.compactTo() removes entries, but keeps the place of the last 
   assert.equal(log.retentionIndex(3, { entries: 10, bytes: Infinity }), 2);
 });
 
-Deno.test("RaftLog refuses operations that would violate Raft", () => {
+Deno.test("RaftLog rejects operations that would violate Raft's invariants", () => {
   const log = logOf([1, 2], 1);
   assert.throws(() => log.append([entry(5, 2)]), /follows/);
   assert.throws(() => log.append([entry(3, 1)]), /terms never decrease/);

@@ -1,12 +1,13 @@
 /**
  * Linearizable reads without a log entry (thesis §6.4).
  *
- * When a read arrives, the leader stores its committed index. Then it sends a heartbeat round, and answers the read
- * when a quorum has confirmed that it is still the leader. A round that was sent before the read proves nothing. A new
- * leader doesn't know what is committed until it commits an entry of its own term, so reads wait until then.
+ * When a read arrives, the leader records its commit index and sends a heartbeat round. It grants the read once a
+ * quorum has confirmed its leadership. A round that was sent before the read does not count. A new leader's commit
+ * index may be stale until it commits an entry in its term, so reads wait until then.
  *
- * Many reads share one round. At most one round for reads is in flight. It goes only to those who were the quickest
- * to confirm the last one: empty polls cause hundreds of rounds a second. If they don't answer, all get one at the next tick.
+ * Reads share rounds, and at most one round for reads is in flight. Empty polls cause hundreds of rounds per second, so
+ * a round goes only to the members that acknowledged the previous one first. If they do not reply, the next tick sends
+ * a round to all members.
  *
  * @module
  */
@@ -16,7 +17,7 @@ import { broadcastHeartbeat, sendRound } from "./heartbeat.ts";
 import type { ReadRequest } from "./messages.ts";
 import { hasQuorum, quorumValue } from "./quorum.ts";
 
-/** On the leader: accepts a read. Returns false if too many reads are waiting. */
+/** Leader only: accepts a read. Returns false if too many reads are pending. */
 export function handleRead(
   state: CoreState,
   read: { from: number; requestId: number },
@@ -33,10 +34,10 @@ export function handleRead(
 }
 
 /**
- * Handles a follower's request. If it gets no answer, it asks again.
+ * Handles a follower's read index request. The follower retries if it gets no reply.
  *
- * The request says what a reply to a heartbeat would: its sender was still in this term after the read began. If the two
- * are a quorum, as among three voters, no round is needed.
+ * Like a heartbeat reply, the request proves that its sender was still in this term after the read started. If the
+ * leader and the sender form a quorum, as with three voters, no round is needed.
  */
 export function handleReadRequest(state: CoreState, { from, requestId }: ReadRequest): void {
   if (
@@ -46,7 +47,7 @@ export function handleReadRequest(state: CoreState, { from, requestId }: ReadReq
   } else handleRead(state, { from, requestId });
 }
 
-/** Continues with reads that arrived before this leader committed an entry of its term. */
+/** Resumes the reads that arrived before this leader committed an entry in its term. */
 export function serveEarlyReads(state: CoreState): void {
   if (state.earlyReads.length === 0 || !hasCommittedInTerm(state)) return;
   const early = state.earlyReads;
@@ -59,13 +60,13 @@ function hasCommittedInTerm(state: CoreState): boolean {
 }
 
 function enqueue(state: CoreState, read: { from: number; requestId: number }): void {
-  const isRoundOut = state.pendingReads.length > 0;
+  const isRoundInFlight = state.pendingReads.length > 0;
   // A round in flight was sent before this read arrived, so this read needs the next one.
   state.pendingReads.push({ ...read, index: state.log.committed, round: state.round + 1 });
-  if (!isRoundOut) startRound(state);
+  if (!isRoundInFlight) startRound(state);
 }
 
-/** Answers the reads that the last confirmed round covers. If more reads are waiting, starts the next round. */
+/** Grants the reads that the last confirmed round covers. Starts the next round if more reads are pending. */
 export function confirmReads(state: CoreState): void {
   const before = state.quorumRound;
   state.quorumRound = Math.min(
@@ -76,7 +77,7 @@ export function confirmReads(state: CoreState): void {
     ),
   );
   if (state.quorumRound > before) {
-    state.quickest = [...state.progress.keys()]
+    state.fastestPeers = [...state.progress.keys()]
       .filter((id) => state.progress.get(id)!.ackedRound >= state.quorumRound);
   }
   let count = 0;
@@ -97,8 +98,8 @@ export function confirmReads(state: CoreState): void {
 }
 
 function startRound(state: CoreState): void {
-  const { config, id: own, quickest } = state;
-  if (hasQuorum(config, (id) => id === own || quickest.includes(id))) sendRound(state, quickest);
+  const { config, id: own, fastestPeers } = state;
+  if (hasQuorum(config, (id) => id === own || fastestPeers.includes(id))) sendRound(state, fastestPeers);
   else broadcastHeartbeat(state);
   // A single voter is its own quorum, so it gets no replies.
   confirmReads(state);

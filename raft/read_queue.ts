@@ -1,6 +1,6 @@
 /**
- * Reads that wait for a read index. Reads that arrive in one turn of the event loop share a request. A request without
- * an answer is repeated, if necessary to another leader. A later answer is valid, too.
+ * Reads that wait for a read index. Reads that arrive in the same event loop turn share one request. A request without
+ * a reply is retried, at the new leader if there is one. A late reply is still valid.
  *
  * @module
  */
@@ -18,15 +18,15 @@ interface Reader {
 interface Request {
   readonly id: number;
   readers: Reader[];
-  askedLeader: number | null;
-  askedTerm: number;
+  sentToLeader: number | null;
+  sentInTerm: number;
   ageTicks: number;
 }
 
-/** A request is repeated after this many ticks without an answer. */
+/** A request is retried after this many ticks without a reply. */
 const RETRY_TICKS = 4;
 
-/** See the top of this file. */
+/** Batches, retries and expires the read index requests of one `RaftNode`. */
 export class ReadQueue {
   #nextId: number;
   #fresh: Reader[] = [];
@@ -34,14 +34,14 @@ export class ReadQueue {
   #count = 0;
 
   /**
-   * Ids start at a random number. If they started at zero, an answer from before a restart could match a new request,
-   * and contain an index that is older than the read.
+   * Request ids start at a random number. Otherwise a reply from before a restart could match a new request and return
+   * a stale index.
    */
   constructor(random: Random) {
     this.#nextId = random.below(0x10_0000) * 0x1_0000_0000 + random.nextU32();
   }
 
-  /** How many reads are waiting. */
+  /** Number of pending reads. */
   get size(): number {
     return this.#count;
   }
@@ -51,22 +51,22 @@ export class ReadQueue {
     this.#fresh.push(reader);
   }
 
-  /** Sends all requests that were not sent yet, or that were sent to a former leader. */
-  ask(core: RaftCore): void {
+  /** Sends new requests, and resends those that went to a former leader. */
+  sendRequests(core: RaftCore): void {
     if (this.#fresh.length > 0) {
       const id = this.#nextId++;
       this.#requests.set(id, {
         id,
         readers: this.#fresh,
-        askedLeader: null,
-        askedTerm: 0,
+        sentToLeader: null,
+        sentInTerm: 0,
         ageTicks: 0,
       });
       this.#fresh = [];
     }
     for (const request of this.#requests.values()) {
-      if (request.askedLeader === core.leader && request.askedTerm === core.term) continue;
-      this.#askOne(core, request);
+      if (request.sentToLeader === core.leader && request.sentInTerm === core.term) continue;
+      this.#sendOne(core, request);
     }
   }
 
@@ -75,15 +75,15 @@ export class ReadQueue {
       request.readers = request.readers.filter((reader) => {
         if (reader.deadlineMs > nowMs) return true;
         this.#count--;
-        reader.reject(new RaftTimeoutError("No leader confirmed the read in time."));
+        reader.reject(new RaftTimeoutError("Timed out waiting for a read index from the leader."));
         return false;
       });
       if (request.readers.length === 0) this.#requests.delete(request.id);
-      else if (++request.ageTicks >= RETRY_TICKS) this.#askOne(core, request);
+      else if (++request.ageTicks >= RETRY_TICKS) this.#sendOne(core, request);
     }
   }
 
-  /** Removes and returns the readers of an answered request. */
+  /** Removes a completed request and returns its readers. */
   take(requestId: number): Reader[] {
     const request = this.#requests.get(requestId);
     if (request === undefined) return [];
@@ -102,10 +102,10 @@ export class ReadQueue {
     this.#count = 0;
   }
 
-  #askOne(core: RaftCore, request: Request): void {
+  #sendOne(core: RaftCore, request: Request): void {
     if (!core.readIndex(request.id)) return;
-    request.askedLeader = core.leader;
-    request.askedTerm = core.term;
+    request.sentToLeader = core.leader;
+    request.sentInTerm = core.term;
     request.ageTicks = 0;
   }
 }

@@ -23,7 +23,7 @@ function askedOf(core: RaftCore): number[] {
 const heartbeat = (from: number, term: number) =>
   ({ type: "Heartbeat", from, to: 1, term, committed: 0, round: 1 }) as const;
 
-Deno.test("ReadQueue sends one request for all reads of a turn, and repeats it to a new leader", () => {
+Deno.test("ReadQueue sends one request for all reads of a turn, and resends it to a new leader", () => {
   const queue = new ReadQueue(new SeededRandom(2));
   const core = follower();
   const got: number[] = [];
@@ -34,18 +34,18 @@ Deno.test("ReadQueue sends one request for all reads of a turn, and repeats it t
   };
   queue.add(reader);
   queue.add(reader);
-  queue.ask(core);
+  queue.sendRequests(core);
   assert.deepEqual(askedOf(core), [], "there is no leader yet");
   core.step(heartbeat(2, 2));
-  queue.ask(core);
+  queue.sendRequests(core);
   const [id] = askedOf(core);
   assert.ok(id !== undefined && id > 0);
-  queue.ask(core);
+  queue.sendRequests(core);
   assert.deepEqual(askedOf(core), []);
   for (let i = 0; i < 4; i++) queue.tick(core, 10);
   assert.deepEqual(askedOf(core), [id]);
   core.step(heartbeat(3, 3));
-  queue.ask(core);
+  queue.sendRequests(core);
   assert.deepEqual(askedOf(core), [id]);
   for (const { resolve } of queue.take(id)) resolve(7);
   assert.deepEqual([got, queue.size, queue.take(id)], [[7, 7], 0, []]);
@@ -57,20 +57,20 @@ Deno.test("ReadQueue uses different ids after a restart", () => {
     const core = follower();
     core.step(heartbeat(2, 2));
     queue.add({ resolve: () => {}, reject: () => {}, deadlineMs: 1000 });
-    queue.ask(core);
+    queue.sendRequests(core);
     return askedOf(core)[0];
   });
   assert.notEqual(ids[0], ids[1]);
 });
 
-Deno.test("ReadQueue rejects a read after its time limit", () => {
+Deno.test("ReadQueue rejects a read after its timeout", () => {
   const queue = new ReadQueue(new SeededRandom(5));
   const core = follower();
   const errors: Error[] = [];
   const reject = (error: Error) => errors.push(error);
   queue.add({ resolve: () => {}, reject, deadlineMs: 100 });
   queue.add({ resolve: () => {}, reject, deadlineMs: 300 });
-  queue.ask(core);
+  queue.sendRequests(core);
   queue.tick(core, 200);
   assert.equal(errors.length, 1);
   assert.ok(errors[0] instanceof RaftTimeoutError);

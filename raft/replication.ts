@@ -16,16 +16,16 @@ import { confirmReads, serveEarlyReads } from "./read_index.ts";
 import { startSnapshot } from "./snapshot_transfer.ts";
 
 /**
- * Sends all entries that the windows allow. This happens once per `Ready` and not per proposal, so that proposals share
- * messages.
+ * Sends all entries that the in-flight windows allow. Runs once per `Ready`, not per proposal, so that proposals are
+ * batched.
  */
 export function flushAppends(state: CoreState): void {
   for (const [id, progress] of state.progress) {
-    while (!progress.paused && hasNews(state, progress)) sendAppend(state, id, progress);
+    while (!progress.paused && hasUpdates(state, progress)) sendAppend(state, id, progress);
   }
 }
 
-function hasNews(state: CoreState, progress: Progress): boolean {
+function hasUpdates(state: CoreState, progress: Progress): boolean {
   return progress.state === "probe" || progress.next <= state.log.lastIndex ||
     progress.sentCommitted < state.log.committed;
 }
@@ -36,8 +36,8 @@ function sendAppend(state: CoreState, id: number, progress: Progress): void {
   assert(progress.next >= 1, "the first entry has index 1");
   if (prevTerm === undefined) return startSnapshot(state, id, progress);
   const entries = state.log.slice(progress.next, state.limits.appendBytes);
-  // The entries need not be durable on the leader yet. It counts itself only when they are, and other nodes can be a
-  // majority without it (thesis §10.2.1).
+  // The entries need not be durable on the leader yet. The leader counts toward the quorum only once they are, and
+  // followers can form a majority without it (thesis §10.2.1).
   state.send({
     type: "AppendRequest",
     to: id,
@@ -63,7 +63,7 @@ function sumBytes(entries: readonly Entry[]): number {
 
 export function handleAppendReply(state: CoreState, reply: AppendReply): void {
   const progress = state.progress.get(reply.from);
-  // No member can have entries that this leader doesn't have. Such an answer comes from another group.
+  // No member can acknowledge entries that the leader lacks. Such a reply comes from another group.
   if (progress === undefined || reply.index > state.log.lastIndex) return;
   progress.onContact();
   if (reply.rejected) handleRejection(state, progress, reply);
@@ -71,16 +71,16 @@ export function handleAppendReply(state: CoreState, reply: AppendReply): void {
 }
 
 function handleRejection(state: CoreState, progress: Progress, reply: AppendReply): void {
-  // During a snapshot transfer, answers to earlier appends don't matter.
+  // Ignore replies to earlier appends during a snapshot transfer.
   if (progress.state === "snapshot") return;
   if (progress.state === "replicate") {
-    // A late answer: the follower has acknowledged this index since then.
+    // Stale reply: the follower has since acknowledged this index.
     if (reply.index <= progress.match) return;
-    // An earlier message was lost or overtaken. Continue after the last acknowledged entry.
+    // An earlier message was lost or reordered. Resume after the last acknowledged entry.
     return progress.becomeProbe(progress.match + 1);
   }
   if (reply.index !== progress.next - 1) return;
-  const agree = state.log.lastNotAbove(reply.hintIndex, reply.hintTerm);
+  const agree = state.log.findConflictByTerm(reply.hintIndex, reply.hintTerm);
   progress.becomeProbe(Math.min(reply.index, agree.index + 1));
 }
 
@@ -88,19 +88,19 @@ function handleAccepted(state: CoreState, progress: Progress, reply: AppendReply
   const advanced = progress.maybeMatch(reply.index);
   if (progress.state === "replicate") progress.inflight.freeTo(reply.index);
   else if (progress.state === "probe") {
-    // An old acknowledgement with a lower index does not answer the probe.
+    // A stale acknowledgement with a lower index is not the reply to the probe.
     if (advanced || reply.index === progress.next - 1) progress.becomeReplicate();
   } else if (progress.match >= Math.min(progress.snapshot!.index, state.log.baseIndex)) {
     progress.becomeReplicate();
   }
   if (!advanced) return;
   maybeCommit(state);
-  if (state.transferee === reply.from) maybeHandOver(state);
+  if (state.transferee === reply.from) maybeSendTimeoutNow(state);
 }
 
 /**
- * On the leader: commits entries that are durable on a quorum. ⛔ Not before one of its own term is: a leader without an
- * older one could still overwrite that (paper §5.4.2, figure 8; thesis §3.6.2).
+ * Leader only: commits entries that are durable on a quorum. ⛔ Entries of earlier terms commit only with an entry of
+ * the current term. Until then, another leader could overwrite them (paper §5.4.2, figure 8; thesis §3.6.2).
  */
 export function maybeCommit(state: CoreState): void {
   const index = Math.min(
@@ -117,8 +117,8 @@ export function maybeCommit(state: CoreState): void {
   afterCommit(state);
 }
 
-/** If the chosen successor has all entries, tells it to start an election (thesis §3.10). */
-export function maybeHandOver(state: CoreState): void {
+/** Sends `TimeoutNow` to the transfer target once it has all entries (thesis §3.10). */
+export function maybeSendTimeoutNow(state: CoreState): void {
   const progress = state.progress.get(state.transferee);
   if (progress !== undefined && progress.match === state.log.lastIndex) {
     state.send({ type: "TimeoutNow", to: state.transferee });
@@ -131,19 +131,19 @@ export function handleHeartbeatReply(state: CoreState, reply: HeartbeatReply): v
   progress.onContact();
   progress.ackedRound = Math.max(progress.ackedRound, reply.round);
   confirmReads(state);
-  // The follower is reachable, so unacknowledged messages may be lost. Send again, at most once per heartbeat.
+  // The follower is reachable, so unacknowledged messages may have been lost. Resend, at most once per heartbeat.
   progress.probeSent = false;
   if (progress.state !== "replicate") return;
   if (progress.inflight.full) progress.inflight.freeOldest();
   if (progress.match < state.log.lastIndex) sendAppend(state, reply.from, progress);
 }
 
-/** On a follower of the sender. */
+/** Follower only: handles an append from the current leader. */
 export function handleAppend(state: CoreState, request: AppendRequest): void {
   const { log } = state;
   if (request.prevIndex < log.committed) {
-    // A late or repeated message. The committed entries equal the leader's (leader completeness), so only later ones matter.
-    // There may be some: while this node's disk hangs, the leader gets no answer and begins at the same entry each time.
+    // A late or duplicate message. Committed entries match the leader's (leader completeness), so skip them. Later
+    // entries may follow: while the local disk is stalled, the leader gets no reply and resends from the same index.
     const entries = request.entries.slice(log.committed - request.prevIndex);
     if (entries.length === 0) return state.acknowledge(request.from, log.committed);
     return handleAppend(state, {
@@ -154,7 +154,7 @@ export function handleAppend(state: CoreState, request: AppendRequest): void {
     });
   }
   if (log.termAt(request.prevIndex) !== request.prevTerm) {
-    const hint = log.lastNotAbove(request.prevIndex, request.prevTerm);
+    const hint = log.findConflictByTerm(request.prevIndex, request.prevTerm);
     return state.send({
       type: "AppendReply",
       to: request.from,
@@ -167,7 +167,7 @@ export function handleAppend(state: CoreState, request: AppendRequest): void {
   const fresh = dropConflicts(state, request.entries);
   state.appendEntries(fresh);
   const last = request.prevIndex + request.entries.length;
-  // Entries after `last` may come from an older leader. This message doesn't confirm them.
+  // Entries after `last` may come from a former leader. This message does not confirm them.
   log.commitTo(Math.min(request.committed, last));
   state.acknowledge(request.from, last);
 }
@@ -185,6 +185,6 @@ function dropConflicts(state: CoreState, entries: readonly Entry[]): readonly En
       return entries.slice(i);
     }
   }
-  // The log has all of them. Keep the entries after them: this message may be older than the one that brought those.
+  // The log already has all of them. Do not truncate later entries, because this message may be stale.
   return [];
 }

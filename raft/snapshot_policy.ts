@@ -1,6 +1,6 @@
 /**
- * Decides when to take a snapshot: after a number of entries or bytes. With a large state, the log must first grow to the
- * last snapshot's size. So writing snapshots costs about as much as writing the entries (thesis §5.1.3).
+ * Decides when to take a snapshot: after a number of entries or bytes, and only once the log has grown by the size of
+ * the last snapshot. Writing snapshots then costs about as much as writing the entries (thesis §5.1.3).
  *
  * @module
  */
@@ -8,7 +8,7 @@
 import type { Entry } from "./entry.ts";
 import { entryBytes } from "./raft_log.ts";
 
-/** Counts what was applied since the last snapshot. */
+/** Counts the entries and bytes applied since the last snapshot. */
 export class SnapshotPolicy {
   #entries = 0;
   #bytes = 0;
@@ -20,7 +20,7 @@ export class SnapshotPolicy {
     this.#bytes += entryBytes(entry);
   }
 
-  /** Call this when a snapshot was taken or installed. */
+  /** Resets the counters after a snapshot was taken or installed. */
   restart(): void {
     this.#entries = this.#bytes = 0;
   }

@@ -1,6 +1,6 @@
 /**
- * Sends snapshots over the network in pieces (paper §7, figure 13). The receiver says which piece it needs next, so an
- * interrupted transfer continues where it stopped. A new leader or a new snapshot starts from the beginning.
+ * Transfers snapshots in chunks (paper §7, figure 13). The receiver requests the next offset, so an interrupted
+ * transfer resumes where it stopped. A new leader or a new snapshot restarts the transfer.
  *
  * @module
  */
@@ -10,14 +10,14 @@ import type { CoreState } from "./core_state.ts";
 import type { Snapshot, SnapshotChunk, SnapshotReply } from "./messages.ts";
 import type { Progress } from "./progress.ts";
 
-/** Starts a transfer, since the follower needs entries that are compacted. */
+/** Starts a transfer to a follower that needs compacted entries. */
 export function startSnapshot(state: CoreState, id: number, progress: Progress): void {
   assert(state.snapshot !== null, "a snapshot covers compacted entries");
   progress.becomeSnapshot(state.snapshot);
   sendSnapshotChunk(state, id, progress);
 }
 
-/** Sends the next piece. After the last one, sends that again, since its answer shows the follower's state. */
+/** Sends the next chunk. After the last chunk, resends it, because the reply reveals the follower's state. */
 function sendSnapshotChunk(state: CoreState, id: number, progress: Progress): void {
   const snapshot = progress.snapshot!;
   const chunkBytes = state.limits.snapshotChunkBytes;
@@ -38,7 +38,7 @@ function sendSnapshotChunk(state: CoreState, id: number, progress: Progress): vo
   });
 }
 
-/** On the leader, at each tick: sends pieces again that got no answer. */
+/** Leader only: advances the chunk timers by one tick, and resends chunks that got no reply. */
 export function tickSnapshots(state: CoreState): void {
   for (const [id, progress] of state.progress) {
     if (progress.state !== "snapshot") continue;
@@ -55,14 +55,14 @@ export function handleSnapshotReply(state: CoreState, reply: SnapshotReply): voi
   const snapshot = progress.snapshot;
   if (snapshot === null || snapshot.index !== reply.index) return;
   if (reply.nextOffset > snapshot.data.length) return;
-  // This piece was just sent, so the answer is probably a duplicate. Otherwise the next ticks send the piece again.
+  // This chunk was just sent, so the reply is probably a duplicate. If it is not, a later tick resends the chunk.
   if (reply.nextOffset === progress.snapshotOffset) return;
   progress.snapshotOffset = reply.nextOffset;
   // If the snapshot is complete, the follower acknowledges it when it is durable.
   if (reply.nextOffset < snapshot.data.length) sendSnapshotChunk(state, reply.from, progress);
 }
 
-/** On a follower of the sender. */
+/** Follower only: handles a snapshot chunk from the current leader. */
 export function handleSnapshotChunk(state: CoreState, chunk: SnapshotChunk): void {
   const { log } = state;
   if (chunk.index <= log.committed) {
@@ -70,7 +70,7 @@ export function handleSnapshotChunk(state: CoreState, chunk: SnapshotChunk): voi
     return state.acknowledge(chunk.from, log.committed);
   }
   if (log.termAt(chunk.index) === chunk.indexTerm) {
-    // The log has all these entries, so the snapshot isn't needed, and later entries stay (figure 13, step 6).
+    // The log already has these entries. Skip the snapshot and retain the later entries (figure 13, step 6).
     state.incoming = null;
     log.commitTo(chunk.index);
     return state.acknowledge(chunk.from, chunk.index);
@@ -84,33 +84,33 @@ export function handleSnapshotChunk(state: CoreState, chunk: SnapshotChunk): voi
       nextOffset: receivedBytes,
     });
   }
-  const data = concatBytes(state.incoming.pieces);
+  const data = concatBytes(state.incoming.chunks);
   state.incoming = null;
   install(state, { index: chunk.index, term: chunk.indexTerm, config: chunk.config, data });
   state.acknowledge(chunk.from, chunk.index);
 }
 
-/** Returns the whole snapshot if this piece is its missing end, and changes nothing. */
-export function snapshotEndedBy(
+/** Returns the complete snapshot if this chunk completes it, or `null`. Does not change the state. */
+export function snapshotCompletedBy(
   { incoming, log, term }: Pick<CoreState, "incoming" | "log" | "term">,
   chunk: SnapshotChunk,
 ): Uint8Array | null {
-  const pieces = isChunkOf(incoming, chunk) ? incoming!.pieces : [];
-  const receivedBytes = pieces.length > 0 ? incoming!.receivedBytes : 0;
+  const chunks = isChunkOf(incoming, chunk) ? incoming!.chunks : [];
+  const receivedBytes = chunks.length > 0 ? incoming!.receivedBytes : 0;
   const isEnd = chunk.offset === receivedBytes &&
     receivedBytes + chunk.data.length === chunk.totalBytes;
   const isWanted = chunk.term >= term && chunk.index > log.committed;
-  return isEnd && isWanted ? concatBytes([...pieces, chunk.data]) : null;
+  return isEnd && isWanted ? concatBytes([...chunks, chunk.data]) : null;
 }
 
-/** Pieces from different leaders must not be mixed: their snapshots at one index may differ in bytes. */
+/** Chunks from different leaders must not be mixed, because their snapshots at one index may differ in encoding. */
 function isChunkOf(incoming: CoreState["incoming"], chunk: SnapshotChunk): boolean {
   return incoming !== null && incoming.leaderTerm === chunk.term &&
     incoming.index === chunk.index && incoming.indexTerm === chunk.indexTerm &&
     incoming.totalBytes === chunk.totalBytes;
 }
 
-/** Stores the piece if it is the next one. Returns how many bytes have been received. */
+/** Stores the chunk if it is the next one. Returns the number of bytes received so far. */
 function receive(state: CoreState, chunk: SnapshotChunk): number {
   let incoming = state.incoming;
   if (incoming === null || !isChunkOf(incoming, chunk)) {
@@ -123,18 +123,18 @@ function receive(state: CoreState, chunk: SnapshotChunk): number {
       index: chunk.index,
       indexTerm: chunk.indexTerm,
       totalBytes: chunk.totalBytes,
-      pieces: [],
+      chunks: [],
       receivedBytes: 0,
     };
   }
   if (chunk.offset === incoming.receivedBytes) {
-    incoming.pieces.push(chunk.data);
+    incoming.chunks.push(chunk.data);
     incoming.receivedBytes += chunk.data.length;
   }
   return incoming.receivedBytes;
 }
 
-/** Replaces the log, the configuration and the state machine's state by the snapshot. */
+/** Replaces the log, the configuration and the state machine's state with the snapshot. */
 function install(state: CoreState, snapshot: Snapshot): void {
   state.log.reset(snapshot);
   state.configs.onReset({ index: snapshot.index, config: snapshot.config });

@@ -8,28 +8,28 @@ import type { RaftCore } from "./core.ts";
 import type { Role } from "./core_state.ts";
 import { type Configuration, isVoter } from "./membership.ts";
 
-/** One follower as the leader sees it. */
+/** The leader's view of one follower. */
 export interface PeerProgress {
-  /** The last entry that is certainly durable on it. */
+  /** Index of the last entry that is known to be durable on the follower. */
   readonly match: number;
-  /** It has answered since the last quorum check. */
+  /** Whether the follower has replied since the last quorum check. */
   readonly recentlyActive: boolean;
 }
 
-/** A node's status at one moment. It does not change later. */
+/** An immutable copy of a node's status. */
 export interface RaftStatus {
   readonly id: number;
-  /** Its role in the current term. */
+  /** The node's role in the current term. */
   readonly role: Role;
   /** The latest known term. */
   readonly term: number;
-  /** The known leader, or `null`. */
+  /** The current leader's id, or `null` if it is unknown. */
   readonly leader: number | null;
-  /** The last entry in the log. */
+  /** Index of the last entry in the log. */
   readonly lastIndex: number;
-  /** The last entry that is known to be committed. */
+  /** The commit index. */
   readonly committed: number;
-  /** The last applied entry. */
+  /** Index of the last applied entry. */
   readonly applied: number;
   /** The last snapshot's index, or 0. */
   readonly snapshotIndex: number;
@@ -37,13 +37,13 @@ export interface RaftStatus {
   readonly config: Configuration;
   /** Whether this node is a voter in `config`. */
   readonly voter: boolean;
-  /** On the leader: every other member. Empty on other nodes. */
+  /** The progress of every other member. Empty unless this node is the leader. */
   readonly progress: ReadonlyMap<number, PeerProgress>;
-  /** Why the node has failed, or `null`. A failed node must be restarted. */
+  /** The error that stopped the node, or `null`. A failed node must be restarted. */
   readonly failure: Error | null;
 }
 
-/** A failed node is no leader, and doesn't know the leader any more. */
+/** Returns the status. A failed node is reported as a follower without a leader. */
 export function statusOf(core: RaftCore, failure: Error | null): RaftStatus {
   const { state } = core;
   return {

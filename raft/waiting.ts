@@ -1,6 +1,6 @@
 /**
- * Calls that wait for something to happen in a Raft node, each with a deadline. The node checks all deadlines at each
- * tick, so they need no timers of their own.
+ * Pending calls of a Raft node, each with a deadline. The node checks all deadlines on every tick, so the calls need no
+ * timers.
  *
  * @module
  */
@@ -17,7 +17,7 @@ interface Waiter<T> {
 export interface Applied {
   /** Index of the command's entry. */
   readonly index: number;
-  /** What `StateMachine.apply` returned on this node. */
+  /** The return value of `StateMachine.apply` on this node. */
   readonly result: unknown;
 }
 
@@ -29,7 +29,7 @@ export interface QueuedProposal {
   reject(error: Error): void;
 }
 
-/** Waiting proposals, by the index of their entry. */
+/** Pending proposals, by the index of their entry. */
 export class ProposalWaiters {
   #byIndex = new Map<number, Waiter<Applied> & { readonly term: number }>();
   #earliestDeadlineMs = Infinity;
@@ -39,9 +39,8 @@ export class ProposalWaiters {
   }
 
   add(index: number, waiter: Waiter<Applied> & { term: number }): void {
-    // This node has appended a later command at the same index, so the older one was truncated. It may still be
-    // committed:
-    // another node may have it and become leader (figure 8). But this node would not notice that.
+    // A pending proposal at the same index was truncated. It may still be committed, because another node may have it
+    // and become leader (figure 8). This node would not detect that, so the outcome is unknown.
     this.#byIndex.get(index)?.reject(
       new OutcomeUnknownError(`The command at entry ${index} was removed from this node's log.`),
     );
@@ -50,20 +49,20 @@ export class ProposalWaiters {
   }
 
   /** Settles the proposal that waits for this entry, if there is one. */
-  onApplied(place: { index: number; term: number }, result: unknown): void {
-    const waiter = this.#byIndex.get(place.index);
+  onApplied(location: { index: number; term: number }, result: unknown): void {
+    const waiter = this.#byIndex.get(location.index);
     if (waiter === undefined) return;
-    this.#byIndex.delete(place.index);
-    if (waiter.term === place.term) return waiter.resolve({ index: place.index, result });
-    // Committed entries never change, so the waiting command will never be committed here.
+    this.#byIndex.delete(location.index);
+    if (waiter.term === location.term) return waiter.resolve({ index: location.index, result });
+    // Committed entries never change, so the proposed command will never be committed.
     waiter.reject(
       new ProposalDroppedError(
-        `Another leader's entry was committed at index ${place.index}. Propose the command again.`,
+        `Another leader's entry was committed at index ${location.index}. Propose the command again.`,
       ),
     );
   }
 
-  /** A snapshot of `index` was installed, so the results of commands up to there are unknown. */
+  /** Rejects the proposals that an installed snapshot covers, because their outcome is unknown. */
   onInstalled(index: number): void {
     for (const [at, waiter] of this.#byIndex) {
       if (at > index) continue;
@@ -85,7 +84,7 @@ export class ProposalWaiters {
       this.#byIndex.delete(index);
       waiter.reject(
         new OutcomeUnknownError(
-          `The command at entry ${index} was not committed in time, but it may still be.`,
+          `The command at entry ${index} timed out, but may still be committed.`,
         ),
       );
     }
@@ -126,7 +125,7 @@ export class ConditionWaiters {
   expire(nowMs: number): void {
     this.#waiters = this.#waiters.filter((waiter) => {
       if (waiter.deadlineMs > nowMs) return true;
-      waiter.reject(new RaftTimeoutError(`Waited too long: ${waiter.what}.`));
+      waiter.reject(new RaftTimeoutError(`Timed out waiting for ${waiter.what}.`));
       return false;
     });
   }
@@ -136,7 +135,7 @@ export class ConditionWaiters {
   }
 }
 
-/** Settles the call if there is something to tell. */
+/** Settles the call if its condition is met or throws. Returns whether it is still pending. */
 function isWaiting(waiter: ConditionWaiter): boolean {
   try {
     if (!waiter.isMet()) return true;

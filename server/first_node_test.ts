@@ -33,7 +33,7 @@ function configOf(
   };
 }
 
-Deno.test("The first node creates the cluster, and no second one after it has lost its disk", async () => {
+Deno.test("The bootstrap node creates the cluster, but no second one after it loses its disk", async () => {
   const clock = new SimClock();
   const random = new SeededRandom(1);
   const network = new SimNetwork(clock, random.fork("network"));
@@ -51,15 +51,15 @@ Deno.test("The first node creates the cluster, and no second one after it has lo
   await clock.runFor(10_000);
   assert.deepEqual(nodes.map((node) => node.inspect().voters.length), [3, 3, 3]);
   await clock.settle(nodes[0]!.stop());
-  // The others look for it at its old address, as long as a name server remembers that.
+  // The other nodes use its old address for as long as DNS caches it.
   const again = start("new", configOf(1, "new", { join: null, otherMembers: [n2!, n3!] }));
-  await assert.rejects(clock.settle(again), /belongs to another data directory.*remove-node 1/);
+  await assert.rejects(clock.settle(again), /registered with a different data directory.*remove-node 1/);
   await clock.settle(Promise.all(nodes.slice(1).map((node) => node.stop())));
 });
 
 // 1. The power fails. The volume of node 1 is lost, or not mounted.
-// 2. Node 1 is the first that runs again.
-Deno.test("The first node creates no second cluster while the others are down", async () => {
+// 2. Node 1 restarts first.
+Deno.test("The bootstrap node creates no second cluster while the other nodes are down", async () => {
   const clock = new SimClock();
   const random = new SeededRandom(1);
   const parts = { clock, random, logger: silentLogger };

@@ -50,7 +50,7 @@ function configOf(nodeId: number): NodeConfig {
   };
 }
 
-/** For each node of an idle cluster of that size: the timers that fire, and the commits to disk, within a minute. */
+/** Counts the timers and disk commits of each node of an idle cluster during one minute. */
 async function idle(size: number): Promise<{ wakes: number; commits: number }[]> {
   const clock = new SimClock();
   const random = new SeededRandom(1);

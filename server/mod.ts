@@ -1,7 +1,23 @@
 /**
- * A Walrus node. `startNode(config, world)` wires its parts: metadata (Raft's state machine), segments, routing,
- * membership, the network between nodes and the client protocol. Clock, random source, network and disk come in through
- * `World`, so that any number of nodes can run in one process.
+ * A Walrus node. `startNode(config, world)` starts one. Clock, randomness, network and disk are injected through
+ * `World`, so any number of nodes can run in one process.
+ *
+ * The layers, from the top down. A layer uses only those below it.
+ *
+ * | layer | responsibility |
+ * | ----- | -------------- |
+ * | `node.ts`, `services.ts` | life cycle and wiring |
+ * | `protocols/` | Kafka, HTTP and text sessions: bytes to broker calls and back |
+ * | `auth/` | authentication, ACLs and the audit log, as a wrapper around the broker |
+ * | `broker/` | the typed, protocol-independent interface for clients |
+ * | `reports/` | status reports, and the findings of `walrus cli check` |
+ * | `features/` | groups, transactions, queues, backup and compaction |
+ * | `cluster/` | membership, placement, repair and rollback detection |
+ * | `partitions/` | appends, fetches and long polls, routed to the partition leader |
+ * | `replication/` | segments: leader, followers, fencing and recovery |
+ * | `metadata/` | the Raft state machine: nodes, topics, segments and users |
+ * | `rpc/`, `records/`, `quotas/` | calls between nodes, the record batch format, and rate limits |
+ * | `common/`, `metrics/` | configuration, errors, memory budget, background jobs and the metric registry |
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * A node: makes its parts from a configuration and a world, wires them, and shuts them down.
+ * The life cycle of a node: it opens the log store, the network and Raft, starts the services, and shuts them down.
  *
  * @module
  */
@@ -49,7 +49,7 @@ import {
   logExistingMembership,
   NodeSecret,
   PeerAddresses,
-  Refusals,
+  RejectionTracker,
 } from "./cluster/membership/mod.ts";
 import { MetricRegistry } from "./metrics/mod.ts";
 import { DecompressionBudget } from "./records/mod.ts";
@@ -65,7 +65,7 @@ import {
   NO_CLUSTER,
   type NodeIdentity,
   Peers,
-  type Refusal,
+  type Rejection,
   RejectionCode,
   RpcDispatcher,
   RpcServer,
@@ -78,21 +78,19 @@ import { Services } from "./services.ts";
 import { AccessControl, AuditLog } from "./auth/mod.ts";
 import type { Node, NodeInspection, NodeWorld } from "./types.ts";
 
-/**
- * How long a starting node waits until it is registered in the cluster. Then it serves clients anyway. Milliseconds.
- */
+/** Time that a starting node waits for its registration in the cluster before it serves clients, in milliseconds. */
 const ANNOUNCE_TIMEOUT_MS = 10_000;
 
 /**
  * Starts a node on the world's disk. On an empty disk it creates a cluster of one, or joins the cluster at
- * `config.join`. Otherwise it continues where it stopped. Resolves when the node serves clients.
+ * `config.join`. Otherwise it recovers its previous state. Resolves when the node serves clients.
  *
  * @throws {NetworkError} when the node can't listen on an address.
  * @throws {ForeignDirectoryError | DiskError} when the data belongs to another node, or can't be read.
- * @throws {RejectedError} when the cluster refuses the node.
+ * @throws {RejectedError} when the cluster rejects the node.
  * @throws {DirectoryRejectedError} when the cluster has removed this data directory's node, or the directory belongs to
  * another cluster.
- * @throws the reason of `signal`, if it aborts the start. It doesn't stop a node that has started.
+ * @throws the reason of `signal`, if it aborts the start. The signal has no effect on a running node.
  */
 export async function startNode(
   config: NodeConfig,
@@ -121,14 +119,14 @@ class RunningNode implements Node {
   readonly #world: NodeWorld;
   readonly #logger: Logger;
   readonly #passwords: Passwords;
-  readonly #wrongPasswords: LoginThrottle;
+  readonly #loginThrottle: LoginThrottle;
   readonly #bugs: RequestBugs;
   readonly #access: AccessControl;
   readonly #storageQuotas: StorageQuotas;
-  readonly #unpacking: DecompressionBudget;
+  readonly #decompression: DecompressionBudget;
   readonly #memory: MemoryBudget;
   readonly #machine: MetadataMachine;
-  readonly #refusals = new Refusals();
+  readonly #refusals = new RejectionTracker();
   readonly #dispatcher: RpcDispatcher;
   readonly #bootstrapGuard: BootstrapGuard;
   /** See `ReplicasParts.urgent`. */
@@ -136,16 +134,16 @@ class RunningNode implements Node {
   readonly #shareSessions: NodeShareSessions = new Map();
   #resolveStopped!: (reason: Error | null) => void;
   #stopping: Promise<void> | null = null;
-  /** The cluster may know of this node epoch: a failed start must not undo it. */
+  /** Whether the cluster may have recorded this node epoch. If so, a failed start must not roll it back. */
   #isAnnounced = false;
-  /** Set when the cluster has rejected this node for good. */
+  /** Set when the cluster has permanently rejected this node. */
   #rejection: DirectoryRejectedError | null = null;
-  /** Aborts a start, with the reason. */
   #stopErasure: (() => void) | null = null;
+  /** Aborts a start in progress. */
   readonly #startEnd = new AbortController();
   #isServing = false;
 
-  // `start` creates these in this order; they are closed in reverse order.
+  // `start` creates these in this order. They are closed in reverse order.
   #store: LogStore | null = null;
   #rollbackDetector!: RollbackDetector;
   #identityFile!: IdentityFile;
@@ -158,10 +156,10 @@ class RunningNode implements Node {
   #services: Services | null = null;
   #clients: ClientListener | null = null;
   #broker: Broker = unavailableBroker(
-    "this node is starting, or waits to join the cluster: try again later, or use another node",
+    "node is starting or waiting to join the cluster: retry later, or use another node",
   );
   #self!: NodeInfo;
-  /** What clients are told, one for each listener. */
+  /** The advertised address of each client listener. */
   readonly #clientAddresses: Address[] = [];
 
   constructor(config: NodeConfig, world: NodeWorld) {
@@ -171,10 +169,10 @@ class RunningNode implements Node {
     this.#logger = world.logger.child({ node: config.nodeId });
     this.jobs = new BackgroundJobs({ clock: world.clock, logger: this.#logger });
     this.#passwords = config.passwords ?? new Passwords();
-    this.#unpacking = new DecompressionBudget(world.clock);
+    this.#decompression = new DecompressionBudget(world.clock);
     this.#memory = new MemoryBudget(world.clock, config.memoryBytes);
     this.#bootstrapGuard = new BootstrapGuard(world.clock);
-    this.#wrongPasswords = new LoginThrottle({ ...world, logger: this.#logger });
+    this.#loginThrottle = new LoginThrottle({ ...world, logger: this.#logger });
     this.#bugs = new RequestBugs({ clock: world.clock, logger: this.#logger });
     this.#dispatcher = new RpcDispatcher(config.nodeId, this.#bugs);
     const { segmentEvents: events } = world;
@@ -203,7 +201,7 @@ class RunningNode implements Node {
       passwords: this.#passwords,
       localToken: config.localToken,
       isProxy: config.isProxy,
-      wrong: this.#wrongPasswords,
+      wrong: this.#loginThrottle,
       random: world.random,
     });
     this.stopped = new Promise((resolve) => this.#resolveStopped = resolve);
@@ -214,8 +212,8 @@ class RunningNode implements Node {
   }
 
   /**
-   * ⛔ One of several nodes may have missed the first user. While it doesn't know (`null`), it serves nobody without a login.
-   * Before it serves anything it needn't care.
+   * Whether the cluster has users, or `null` if unknown. ⛔ A node with peers may have missed the creation of the first
+   * user, so it rejects unauthenticated clients while this is `null`. That matters only once the node serves clients.
    */
   get #mayHaveUsers(): boolean | null {
     const { hadUsers, peers } = this.#identity;
@@ -223,7 +221,7 @@ class RunningNode implements Node {
     return this.#isServing && peers.length > 0 ? null : false;
   }
 
-  /** Whether metadata has everything that was committed before this start. */
+  /** Whether local metadata includes everything that was committed before this start. */
   get #isUpToDate(): boolean {
     return this.#machine.state.nodes.get(this.nodeId)?.nodeEpoch === this.#epochs.current;
   }
@@ -243,7 +241,7 @@ class RunningNode implements Node {
   async start(): Promise<void> {
     const { disk, random } = this.#world;
     this.#identityFile = await openIdentity(disk, this.nodeId, random);
-    // ⛔ Before the node writes anything: if files are missing, the directory must stay as it is.
+    // ⛔ Open the log store before any write. If files are missing, the directory must remain untouched.
     this.#store = await openNodeStore(this.#config, this.#world, {
       logger: this.#logger,
       urgent: this.#urgent,
@@ -251,15 +249,15 @@ class RunningNode implements Node {
     });
     const checkpoints = this.jobs.register({
       name: "checkpoint",
-      impact: "the journal grows, and the next start takes longer",
-      advice: "Check the node's disk and its free space",
+      impact: "the journal grows, and the next startup takes longer",
+      advice: "Check the health and free space of the node's disk",
     });
     this.#store.observeCheckpoints((writing) => void checkpoints.track(writing));
     const coldList = this.jobs.register({
       name: "cold-list",
       impact:
-        "checkpoints and memory grow with the stored data, or the index of sealed segments has one copy",
-      advice: "Check the node's disk and its free space",
+        "checkpoints and memory use grow with the stored data, or the sealed segment index has no redundant copy",
+      advice: "Check the health and free space of the node's disk",
     });
     this.#store.observeColdList((writing) => void coldList.track(writing));
     this.#stopErasure = startErasure({
@@ -286,8 +284,8 @@ class RunningNode implements Node {
       this.jobs,
       this.#memory,
       this.#bugs,
-      this.#wrongPasswords,
-      this.#unpacking,
+      this.#loginThrottle,
+      this.#decompression,
       this.#storageQuotas,
       this.#clients!,
       { metrics: shareSessionMetrics(this.#shareSessions) },
@@ -311,7 +309,7 @@ class RunningNode implements Node {
       rollbackDetector: this.#rollbackDetector,
       registry: this.metrics,
       bugs: this.#bugs,
-      unpacking: this.#unpacking,
+      decompression: this.#decompression,
       memory: this.#memory,
       events: this.#world.segmentEvents,
     });
@@ -324,7 +322,7 @@ class RunningNode implements Node {
     this.#broker = this.#services.broker;
     this.#isServing = true;
     if (this.#access.isOpen) {
-      const text = "there are no users and no password: whoever reaches this node has full access";
+      const text = "authentication is disabled (no users, no password); any client has full access";
       const { clients, raft } = this.#config;
       const isLocal = [raft, ...clients.map(({ listen }) => listen)].every(({ host }) =>
         isLoopback(host)
@@ -356,10 +354,10 @@ class RunningNode implements Node {
         return services!.segments;
       },
       get backup() {
-        return services!.backupStatus;
+        return services!.features.backup.report() ?? undefined;
       },
       get bucket() {
-        return services!.bucketReport;
+        return services!.features.backup.report();
       },
       get raft() {
         return raft!.status;
@@ -371,14 +369,14 @@ class RunningNode implements Node {
     };
   }
 
-  /** Closes what a failed start had created. */
+  /** Releases the resources of a failed start. */
   async abandon(): Promise<void> {
     await this.#closeParts();
     if (!this.#isAnnounced) await this.#epochs?.undo();
     this.#resolveStopped(null);
   }
 
-  /** Binds both ports first: the other parts need the real port numbers. */
+  /** Binds the client and Raft ports. This comes first because other components need the actual port numbers. */
   async #listen(): Promise<void> {
     const { clock, random, network } = this.#world;
     const config = this.#config;
@@ -400,14 +398,14 @@ class RunningNode implements Node {
     };
     this.#peers = new Peers({
       ...shared,
-      onRefused: (id, why) => this.#refused(id, why),
+      onRejected: (id, why) => this.#refused(id, why),
       onPeerPortClosed: (id) => this.#services?.detector.onPeerPortClosed(id),
     });
     this.#rpcServer = await RpcServer.listen({
       ...shared,
       address: config.raft,
       waitingBytesMax: this.#memory.bytesOf("peerResponses"),
-      wrongPasswords: this.#wrongPasswords,
+      loginThrottle: this.#loginThrottle,
       handler: this.#dispatcher.handle,
       onContact: (nodeId, address) => this.#peers?.onContact(nodeId, address),
       onCallerDisconnected: (nodeId) => this.#peers?.onCallerDisconnected(nodeId),
@@ -428,7 +426,7 @@ class RunningNode implements Node {
     this.#clients.start();
   }
 
-  /** Binds the ports for clients. Nobody is accepted before `start`. */
+  /** Binds the client ports. No connection is accepted before `start`. */
   async #listenForClients(): Promise<ClientListener> {
     const listeners: Listener[] = [];
     try {
@@ -457,7 +455,7 @@ class RunningNode implements Node {
           crc32c,
           loadConsole,
           maxFrameBytes,
-          unpacking: this.#unpacking,
+          decompression: this.#decompression,
           hasPublicMetrics: this.#config.hasPublicMetrics ?? false,
           reports: () => this.#broker,
           isEncrypted: this.#world.network.isEncrypted ?? false,
@@ -466,7 +464,7 @@ class RunningNode implements Node {
             isLocal: this.#config.clients.every(({ listen }) => isLoopback(listen.host)),
           }),
         }),
-        // With a certificate, the network speaks TLS already. Without one, a TLS client would wait forever.
+        // With a certificate, the network layer terminates TLS. Without one, a TLS client must be rejected or it hangs.
         tls: null,
       },
       clock: this.#world.clock,
@@ -514,11 +512,11 @@ class RunningNode implements Node {
       isRolledBack: (hello: Hello) => this.#rollbackDetector.isRolledBackCopy(hello),
     };
     const admission = admit(view, hello, side);
-    const isEarly = clusterId === null && side === "incoming" && "refuse" in admission;
-    // Others have been refused for another reason: they don't have this node's password.
+    const isEarly = clusterId === null && side === "incoming" && "reject" in admission;
+    // A rejection without a code means that the caller lacks this node's password, so it doesn't count.
     if (isEarly && admission.code !== undefined) this.#bootstrapGuard.recordCaller(hello);
     if ("ok" in admission && hello.clusterId !== NO_CLUSTER) this.#mustKnow(hello).catch(() => {});
-    // The node's own address is newer than the one in metadata.
+    // The address in the handshake is more recent than the one in metadata.
     if ("ok" in admission && side === "incoming" && hello.purpose === "stream") {
       this.#peers?.setAddress(hello.nodeId, hello.raftAddress);
     }
@@ -526,9 +524,9 @@ class RunningNode implements Node {
   };
 
   /**
-   * ⛔ Stops this node if it is the only voter, but doesn't know another member: then its directory is an older copy, from
-   * when it was alone. It needs no other node to lead, and calls none, so none can refuse it. It would go on as a second
-   * cluster.
+   * ⛔ Stops this node if it is the only voter and an unknown cluster member connects. Its data directory was then rolled
+   * back to a time when the node was alone. It needs no peer to become leader and contacts none, so no peer can reject
+   * it. It would continue as a second cluster (split brain).
    */
   async #mustKnow({ nodeId, incarnation, raftAddress }: Hello): Promise<void> {
     const isUnknownNode = () => {
@@ -540,11 +538,11 @@ class RunningNode implements Node {
     // A node that has just started may not have applied its log yet.
     await raft.readIndex({ timeoutMs: REQUEST_TIMEOUT_MS });
     if (!isUnknownNode()) return;
-    // The copy may have been put back on purpose, and the other node forgotten: then this one has the data to keep.
+    // The rollback may be deliberate, with the other node left running by mistake. The advice covers that case.
     const why = rolledBackText(this.nodeId, `node ${nodeId} join since`);
     const there = formatAddress(raftAddress);
     this.#rejectDirectory(
-      `${why}. If this copy is to go on alone, stop node ${nodeId} at ${there}`,
+      `${why}. To continue with this directory as a single node, stop node ${nodeId} at ${there}`,
     );
   }
 
@@ -562,14 +560,14 @@ class RunningNode implements Node {
     await this.#identityFile.save();
   }
 
-  /** Whoever has just needed a backup must not go on without one by mistake. */
+  /** Warns if a restored cluster runs without a backup, which is probably an oversight. */
   async #remindOfBucket(): Promise<void> {
     if (!this.#identity.awaitsBucket) return;
     if (this.#config.bucket === undefined) {
-      return this.#logger.log("warn", "this cluster was restored, and has no backup: use --bucket");
+      return this.#logger.log("warn", "restored cluster has no backup: start it with --bucket");
     }
     delete this.#identity.awaitsBucket;
-    await this.#identityFile.save().catch(() => {}); // the next start tries again
+    await this.#identityFile.save().catch(() => {}); // the next start retries
   }
 
   async #startRaft(): Promise<void> {
@@ -589,7 +587,7 @@ class RunningNode implements Node {
     const snapshots = this.jobs.register({
       name: "raft-snapshot",
       impact: "the metadata log grows, and restarts take longer",
-      advice: "Delete topics or segments that are not needed",
+      advice: "Delete unneeded topics or segments",
       graceMs: 0,
     });
     this.#raft = await RaftNode.open({
@@ -600,7 +598,7 @@ class RunningNode implements Node {
       logger: this.#logger,
       stateMachine: this.#machine,
       send: (to, message) => void METADATA_RPC.raft.send(this.#peers!, to, message),
-      // Only the node that created the cluster may start as its sole voter, and only with an empty log.
+      // Only the bootstrap node may start as the sole voter, and only with an empty log.
       bootstrap: this.#identity.isBootstrapNode,
       signal: this.#startEnd.signal,
       onSnapshot: (error) => error ? snapshots.failed(error) : snapshots.succeeded(),
@@ -621,21 +619,21 @@ class RunningNode implements Node {
       Promise.race([this.#services!.membership.announced(), ended.promise]),
     );
     if (!isAnnounced) {
-      // ⛔ It may have missed the first user.
+      // ⛔ The node may have missed the creation of the first user.
       const isClosed = !this.#passwords.areNeeded && !this.#identity.hadUsers;
-      const text = "no majority of the cluster answers: serving clients as far as possible" +
-        (isClosed ? ", and until one does, only those that log in (walrus cli --data-dir)" : "");
+      const text = "no contact with the quorum; serving clients with limited functionality" +
+        (isClosed ? ", and only authenticated ones (walrus cli --data-dir)" : "");
       this.#logger.log("warn", text);
     }
   }
 
-  /** Another node refused this one. If the refusal is final, this node stops. */
-  #refused(from: number, refusal: Refusal): void {
+  /** Handles a rejection by a peer. Stops this node if the rejection is permanent. */
+  #refused(from: number, refusal: Rejection): void {
     if (this.#rejection || this.#stopping) return;
-    if (refusal.code === RejectionCode.otherDisk && refusal.isProved) {
+    if (refusal.code === RejectionCode.otherDisk && refusal.isAuthenticated) {
       this.#services?.raftLeadership.stepDownIfRejected().catch(() => {});
     }
-    const why = this.#refusals.note(from, refusal, {
+    const why = this.#refusals.record(from, refusal, {
       hasContactedMajority: (this.#raft?.quorumContactMs() ?? Infinity) < Infinity,
       isServing: this.#isServing,
       nowMs: this.#world.clock.nowMs(),
@@ -643,14 +641,14 @@ class RunningNode implements Node {
     if (why !== null) this.#rejectDirectory(why);
   }
 
-  /** Metadata says that this node was removed. A serving node shuts down gracefully; a starting one fails. */
+  /** Handles this node's removal from the cluster. A serving node shuts down gracefully, and a starting one fails. */
   #removed(): void {
     if (!this.#isServing) return this.#rejectDirectory(removedText(this.nodeId));
     this.#logger.log("warn", removedText(this.nodeId));
     this.stop();
   }
 
-  /** The cluster has rejected this data directory for good. A start fails; a serving node stops. */
+  /** Handles a permanent rejection of the data directory. A serving node stops, and a starting one fails. */
   #rejectDirectory(why: string): void {
     this.#rejection ??= new DirectoryRejectedError(why);
     this.#disconnectPeers();
@@ -659,8 +657,8 @@ class RunningNode implements Node {
   }
 
   /**
-   * The disk accepts no more writes. The node disconnects from the others, so that they take over what it leads. If it
-   * still answered them, they would keep placing new segments on it, and could not take any of them over.
+   * Handles a storage failure. The node disconnects from its peers, so that its partitions fail over. If it kept
+   * responding, they would keep placing new segments on it, and none of its partitions could fail over.
    */
   #isolate(error: Error): void {
     if (this.#stopping) return;
@@ -670,10 +668,7 @@ class RunningNode implements Node {
     this.#broker = localReadsOnlyBroker(this.#services!.broker, wireMessage(error), { isAlone });
   }
 
-  /**
-   * ⛔ From here on this node tells other nodes nothing, and tells clients nothing that the others would have to
-   * confirm.
-   */
+  /** ⛔ After this call the node sends nothing to its peers, and returns no result that needs their confirmation. */
   #disconnectPeers(): void {
     this.#rpcServer?.close();
     this.#peers?.close();
@@ -702,7 +697,7 @@ class RunningNode implements Node {
       return;
     }
     const own = nodes.get(this.nodeId);
-    // While this node catches up, it sees earlier nodes that had the same id.
+    // While this node replays the metadata log, it encounters earlier incarnations with the same id.
     const isOwn = own?.incarnation === this.#identity.incarnation;
     if (isOwn && !this.#epochs.learnRegistered(own.nodeEpoch, this.#store?.get(RAFT_LOG_NAME))) {
       return this.#rejectDirectory(rolledBackText(this.nodeId));
@@ -718,7 +713,7 @@ class RunningNode implements Node {
     if (hasUsers === hadUsers || (!hasUsers && !this.#isUpToDate)) return;
     this.#identity.hadUsers = hasUsers;
     this.#identityFile.save().catch((error) => {
-      this.#logger.log("warn", "can't save that there are users", { reason: error.message });
+      this.#logger.log("warn", "failed to save the identity file", { reason: error.message });
     });
   }
 
@@ -726,32 +721,32 @@ class RunningNode implements Node {
     this.#logger.log("info", "stopping");
     let failure: Error | null = this.#rejection;
     try {
-      // A rejected node must not take part in anything, not even to hand over.
+      // A rejected node must not participate in anything, not even in a leadership transfer.
       if (this.#rejection === null) await this.#handOver();
     } catch (error) {
-      this.#logger.log("warn", "could not hand over", { reason: (error as Error).message });
+      this.#logger.log("warn", "controlled shutdown failed", { reason: (error as Error).message });
     }
-    this.#broker = unavailableBroker("this node is stopping: connect to another one");
+    this.#broker = unavailableBroker("node is shutting down: connect to another node");
     await this.#clients?.drain(DRAIN_TIMEOUT_MS);
     if (this.#rejection === null) await this.#handOverRemaining();
     await this.#closeParts().catch((error) => failure = error);
     this.#resolveStopped(failure);
   }
 
-  /** Hands over what this node leads, if there are other nodes. Clients are served meanwhile. */
+  /** Controlled shutdown: transfers leadership to other nodes, if there are any, while still serving clients. */
   async #handOver(): Promise<void> {
     if (!this.#services) return;
     const others = this.#services.liveness.availableNodes().filter((id) => id !== this.nodeId);
     if (others.length === 0) return;
     await this.#services.availability.announceStop();
     const { clock } = this.#world;
-    const isDone = await withLimit(clock, HANDOVER_TIMEOUT_MS, this.#services.handOver());
-    if (!isDone) this.#logger.log("warn", "stopping before all segments were handed over");
+    const isDone = await withLimit(clock, HANDOVER_TIMEOUT_MS, this.#services.segments.handOver());
+    if (!isDone) this.#logger.log("warn", "leadership transfer timed out; stopping anyway");
     await this.#services.raftLeadership.transfer();
     await this.#clients?.dismiss(CLIENT_DRAIN_TIMEOUT_MS);
   }
 
-  /** Hands over what this node began to lead while it answered its last clients. */
+  /** Transfers the leadership that this node gained while it drained its clients. */
   async #handOverRemaining(): Promise<void> {
     if (
       !this.#services || this.#services.liveness.availableNodes().every((id) => id === this.nodeId)
@@ -761,7 +756,7 @@ class RunningNode implements Node {
     await withLimit(
       this.#world.clock,
       LAST_HANDOVER_TIMEOUT_MS,
-      this.#services.handOver({ isLast: true }),
+      this.#services.segments.handOver({ isLast: true }),
     )
       .catch(() => {});
     await this.#services.availability.awaitDrained();

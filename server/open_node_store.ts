@@ -1,5 +1,5 @@
 /**
- * Opens a node's store, and logs what recovery found.
+ * Opens a node's log store, and logs the result of its recovery.
  *
  * @module
  */
@@ -13,8 +13,8 @@ import { isFenceLogName, powerLossLogName } from "./replication/mod.ts";
 const MIB = 1024 * 1024;
 
 /**
- * Disk space that only metadata, fences and urgent logs may use. With it, a node with a full disk can still start,
- * vote, and trim topics. Tiny stores have no room for the usual reserve.
+ * Returns the disk space reserved for metadata, fences and urgent logs. It lets a node with a full disk start, vote and
+ * trim topics. Very small stores have no reserve by default.
  */
 function reserveOf({ bounds }: NodeConfig, urgentLogs: ReadonlySet<string>) {
   if (bounds?.storage !== undefined && bounds.reserve === undefined) return {};
@@ -25,8 +25,8 @@ function reserveOf({ bounds }: NodeConfig, urgentLogs: ReadonlySet<string>) {
 }
 
 /**
- * The store keeps buffers for one backlog, and for the two chunks at its ends. The journal's records stay in such
- * buffers until a checkpoint, so the same share bounds them.
+ * Derives the log store's buffer limits from the memory budget. The pool holds one write backlog and the two chunks at
+ * its ends. Journal records stay in these buffers until a checkpoint, so the same memory share bounds them.
  */
 function memoryLimitsOf({ memoryBytes }: NodeConfig): Partial<StorageLimits> {
   const { checkpointEveryJournalBytes, checkpointEveryJournalBytesMin, chunkBytes } =
@@ -43,8 +43,8 @@ function memoryLimitsOf({ memoryBytes }: NodeConfig): Partial<StorageLimits> {
 }
 
 /**
- * Calls `openLogStore`, and throws its errors. `urgent`: names of other logs that may use the reserve. `isMember`: the
- * directory belongs to a cluster, so it has a store.
+ * Calls `openLogStore`, and propagates its errors. `urgent` names additional logs that may use the reserved space. With
+ * `isMember`, the directory belongs to a cluster, so the log store must already exist.
  */
 export async function openNodeStore(
   config: NodeConfig,
@@ -68,7 +68,7 @@ export async function openNodeStore(
     },
   );
   const { recovery } = store;
-  logger.log("info", "storage is open", {
+  logger.log("info", "opened the log store", {
     backend: disk.backend,
     why: disk.reason,
     durability: DURABILITY.encode(config.durability),
@@ -78,10 +78,10 @@ export async function openNodeStore(
     clean: recovery.clean,
   });
   for (const damaged of recovery.damaged) {
-    logger.log("error", "a frame is corrupt", { ...damaged });
+    logger.log("error", "found a corrupt frame", { ...damaged });
   }
   store.failed.then((error) => {
-    logger.log("error", "storage failed: this node takes no more writes until a restart", {
+    logger.log("error", "storage failed; rejecting writes until the node restarts", {
       reason: error.message,
     });
   });

@@ -1,69 +1,50 @@
 /**
- * The parts of a node that use its store, Raft and network: created, started and stopped together.
+ * Wires the components that use a node's log store, Raft and network. It fixes the order in which they start, stop and
+ * receive metadata changes. Policy belongs in the components.
  *
  * @module
  */
 
 import type { RaftNode } from "../raft/mod.ts";
-import { crc32cByTables, type LogStore } from "../storage/mod.ts";
-import { type Logger, type ObjectStore, OncePerTurn } from "../world/mod.ts";
-import { serveBackup } from "./features/backup/backup_calls.ts";
+import { crc32cByTables } from "../storage/mod.ts";
+import { OncePerTurn } from "../world/mod.ts";
+import { type BucketCode, loadBucketCode, openBucket } from "./features/backup/feature.ts";
+import { createFeatures, type Feature, type Features, type NodeComponents } from "./features/mod.ts";
+import { membersOf, type Passwords, REQUEST_TIMEOUT_MS } from "./common/mod.ts";
 import {
-  type BackgroundJobs,
-  GuardedClock,
-  membersOf,
-  type MemoryBudget,
-  NODE_SETTINGS,
-  type NodeConfig,
-  type Passwords,
-  REQUEST_TIMEOUT_MS,
-  type RequestBugs,
-} from "./common/mod.ts";
-import { ClusterClock } from "./cluster/membership/cluster_clock.ts";
-import { ClusterBroker, NodeSettings, TopicImports } from "./broker/mod.ts";
-import type { Backup, BackupStatus, BucketGuard, Tiers } from "./features/backup/mod.ts";
+  type ClusterBroker,
+  createClusterBroker,
+  IsolationDetector,
+  NodeSettings,
+  UsableNodes,
+} from "./broker/mod.ts";
 import {
-  Cleaner,
-  Compactor,
-  type CompactorParts,
-  mustHaveSpaceToCompact,
-} from "./features/compaction/mod.ts";
-import { INTERNAL_OFFSETS_TOPIC } from "./features/groups/offsets/mod.ts";
-import { serveGroups } from "./features/groups/mod.ts";
-import type { Identity } from "./cluster/membership/identity.ts";
-import type { DecompressionBudget } from "./records/mod.ts";
-import { type BucketReport, serveStatus } from "./reports/mod.ts";
-import type { RollbackDetector } from "./cluster/rollback_detection/mod.ts";
-import {
+  AvailabilityAnnouncer,
+  ClusterClock,
+  FailureDetector,
   findPeers,
+  Housekeeping,
+  type Identity,
+  LeaderBalancer,
+  Liveness,
   Membership,
   type NodeSecret,
+  Placer,
+  RaftLeadership,
+  Repair,
+  type RollbackDetector,
+  Scrub,
   SecretRotation,
+  serveAvailability,
   serveDiscovery,
   serveJoin,
   UnavailableNodes,
-} from "./cluster/membership/mod.ts";
-import {
-  isOffloaded,
-  Metadata,
-  type MetadataMachine,
-  type NodeInfo,
-  segmentOf,
-  serveMetadata,
-} from "./metadata/mod.ts";
-import {
-  AvailabilityAnnouncer,
-  serveAvailability,
-} from "./cluster/membership/availability_announcer.ts";
-import { type Endpoints, type Peers, PROTOCOL_VERSION, type RpcServer } from "./rpc/mod.ts";
-import {
-  FailureDetector,
-  LeaderBalancer,
-  Liveness,
-  Placer,
-  RaftLeadership,
   Volumes,
-} from "./cluster/placement/mod.ts";
+} from "./cluster/mod.ts";
+import type { DecompressionBudget } from "./records/mod.ts";
+import { serveStatus } from "./reports/mod.ts";
+import { type Change, Metadata, segmentOf, serveMetadata } from "./metadata/mod.ts";
+import { type Endpoints, PROTOCOL_VERSION, type RpcServer } from "./rpc/mod.ts";
 import {
   CursorSource,
   RangeCache,
@@ -71,21 +52,7 @@ import {
   servePartitions,
   Takeovers,
   WatermarkWatcher,
-  ZoneFetch,
 } from "./partitions/mod.ts";
-import {
-  ForwardedTakes,
-  LeaderQueues,
-  MemberIsolation,
-  NodeLists,
-  PendingMessageMemory,
-  QueueMeter,
-  Queues,
-  serveQueues,
-} from "./features/queues/mod.ts";
-import type { StorageQuotas } from "./quotas/mod.ts";
-import { serveTransactions } from "./features/transactions/mod.ts";
-import { Housekeeping, Repair, Scrub } from "./cluster/repair/mod.ts";
 import {
   AppendMeter,
   DiskSpace,
@@ -106,200 +73,145 @@ import type { NodeWorld } from "./types.ts";
 import { grantedAclsOf } from "./auth/mod.ts";
 import { type MetricRegistry, raftMetrics, storageMetrics } from "./metrics/mod.ts";
 
-/** What the services need. */
-export interface ServicesParts {
-  config: NodeConfig;
+/** The components that the node creates before its services. */
+export interface ServicesParts extends NodeComponents {
   world: NodeWorld;
-  logger: Logger;
-  jobs: BackgroundJobs;
   identity: Identity;
   secret: NodeSecret;
   passwords: Passwords;
   rpcServer: RpcServer;
-  self: NodeInfo;
-  machine: MetadataMachine;
-  raft: RaftNode;
-  peers: Peers;
-  store: LogStore;
   urgent: Set<string>;
   rollbackDetector: RollbackDetector;
   registry: MetricRegistry;
-  bugs: RequestBugs;
-  unpacking: DecompressionBudget;
-  memory: MemoryBudget;
-  storageQuotas: StorageQuotas;
+  decompression: DecompressionBudget;
   events?: SegmentEvents | undefined;
 }
 
-/** One per node. */
+/** Owns the node's replication, cluster management, features and broker. `node.ts` creates, starts and stops it. */
 export class Services {
   readonly broker: ClusterBroker;
+  readonly features: Features;
   readonly endpoints: readonly Endpoints[];
   readonly membership: Membership;
   readonly segments: Segments;
+  readonly liveness: Liveness;
+  readonly detector: FailureDetector;
+  readonly raftLeadership: RaftLeadership;
+  readonly availability: AvailabilityAnnouncer;
   readonly #parts: ServicesParts;
   readonly #metadata: Metadata;
   readonly #secretRotation: SecretRotation;
-  readonly #takeovers: Takeovers;
-  readonly #cache: RangeCache;
-  readonly #watermarkWatcher: WatermarkWatcher;
-  readonly #queues: LeaderQueues;
   readonly #fences: Fences;
   readonly #leases: Leases;
   readonly #failover: Failover;
   readonly #repair: Repair;
-  readonly #bucketGuard: BucketGuard | undefined;
-  readonly #backup: Backup | undefined;
-  readonly #tiers: Tiers | undefined;
-  readonly #scrub: Scrub;
-  readonly #compactor: Compactor;
-  readonly #cursorsCompactor: Compactor;
   readonly #housekeeping: Housekeeping;
+  // Each component runs at its first position in these lists. `...all` covers the features that aren't named.
+  readonly #startOrder: readonly Pick<Feature, "start">[];
+  readonly #notifyOrder: readonly Pick<Feature, "metadataChanged">[];
+  readonly #stopOrder: readonly Pick<Feature, "stop">[];
   #isStopped = false;
-  readonly liveness: Liveness;
-  readonly detector: FailureDetector;
-  readonly raftLeadership: RaftLeadership;
-  /** Tells the other nodes whether this one is available. */
-  readonly availability: AvailabilityAnnouncer;
   #raftRole: RaftNode["status"]["role"] = "follower";
 
-  /** Reads the node's fences, then creates and wires all parts. */
+  /** Reads the node's fences, then creates and wires all components. */
   static async make(parts: ServicesParts): Promise<Services> {
     const fences = await Fences.open(parts.store);
     const { fenced, uncertain } = fences;
     const isCertain = fences.isCertain && !fences.hasUnclearedPowerLoss;
     parts.events?.emit({ kind: "remember", fenced, uncertain, isCertain });
-    const { bucketCode, objectStore } = parts.world;
-    const code = objectStore && (bucketCode ?? await import("./features/backup/mod.ts"));
-    return new Services(parts, fences, code);
+    const bucketCode = parts.world.objectStore && await loadBucketCode(parts.world);
+    return new Services(parts, fences, bucketCode);
   }
 
-  private constructor(parts: ServicesParts, fences: Fences, bucket: NodeWorld["bucketCode"]) {
+  private constructor(parts: ServicesParts, fences: Fences, bucketCode: BucketCode | undefined) {
     this.#parts = parts;
     this.#fences = fences;
-    const { config, events, identity, logger, machine, peers, raft, self, store, world } = parts;
-    const { jobs, storageQuotas } = parts, { random } = world;
+    const { config, events, jobs, logger, machine, memory, peers, raft, self, store, world } =
+      parts;
+    const { id: nodeId, nodeEpoch } = self, { random, crc32c = crc32cByTables } = world;
     const clock = new ClusterClock(world.clock, { othersMs: () => peers.wallsMs(), logger });
+    const metadata = this.#metadata = new Metadata({ ...parts, clock });
+    const settings = new NodeSettings(config, metadata);
+    const meter = new AppendMeter();
+    const cache = new RangeCache(clock, memory.bytesOf("readCache"));
+    memory.observe("readCache", () => cache.usedBytes);
+    const base = {
+      ...parts,
+      nodeId,
+      nodeEpoch,
+      clusterId: parts.identity.clusterId!,
+      clock,
+      random,
+      crc32c,
+      metadata,
+      settings,
+      meter,
+      cache,
+      isLive: (node: number): boolean => liveness.isLive(node),
+      isLost: (node: number): boolean => liveness.isLost(node),
+      isRaftLeader: () => raft.isLeader,
+      isDiskFull: (): boolean => availability.isDiskFull,
+      measure: async () => {
+        const volume = await world.volume?.() ?? null;
+        if (volume === null) return null;
+        return { ...volume, freeBytes: volume.freeBytes + Math.max(0, store.unusedBytes) };
+      },
+    };
+    // For components that only read the metadata state.
+    const readOnly = { ...base, metadata: () => metadata.state };
+
+    // Liveness and placement.
     const unavailableNodes = new UnavailableNodes(clock);
-    this.availability = new AvailabilityAnnouncer({ ...parts, clock });
-    store.onStalled = (resumed) => void this.availability.announceStalledDisk(resumed);
-    const metadata = this.#metadata = new Metadata({ machine, raft, peers, clock, storageQuotas });
-    const state = () => metadata.state;
-    const nodeId = self.id, clusterId = identity.clusterId!;
-    const liveness = this.liveness = new Liveness({
-      nodeId,
-      metadata: state,
-      peers,
-      raft,
-      unavailableNodes,
-      clock,
-      config,
-      own: this.availability,
-    });
+    const availability = this.availability = new AvailabilityAnnouncer(base);
+    store.onStalled = (resumed) => void availability.announceStalledDisk(resumed);
+    const liveness = new Liveness({ ...readOnly, unavailableNodes, own: availability });
+    this.liveness = liveness;
     const detector = this.detector = new FailureDetector({
-      nodeId,
-      metadata: state,
-      peers,
-      raft,
-      clock,
-      config,
+      ...readOnly,
       onNodeDown: (peer) => {
-        logger.log("info", "a majority finds a node's port closed: taking over from it", { peer });
+        logger.log("info", "a majority reports a peer's port as closed; starting failover", {
+          peer,
+        });
         this.#failover.checkNow();
       },
     });
-    const measure = async () => {
-      const volume = await world.volume?.() ?? null;
-      return volume && { ...volume, freeBytes: volume.freeBytes + Math.max(0, store.unusedBytes) };
-    };
-    const volumes = new Volumes({ nodeId, peers, measure, jobs, logger });
-    const placer = new Placer({ metadata: state, liveness, volumes });
+    const volumes = new Volumes(base);
+    const placer = new Placer({ ...readOnly, liveness, volumes });
     const topology = () => placer.topology();
-    this.raftLeadership = new RaftLeadership({
-      nodeId,
-      raft,
-      clock,
-      availableNodes: () => liveness.availableNodes(),
-    });
-    const leases = this.#leases = new Leases({
-      clock,
-      logger,
-      quorumContactMs: () => raft.quorumContactMs(),
-      events,
-    });
+    const availableNodes = () => liveness.availableNodes();
+    this.raftLeadership = new RaftLeadership({ ...base, availableNodes });
+
+    // Replication.
+    const quorumContactMs = () => raft.quorumContactMs();
+    const leases = this.#leases = new Leases({ ...base, quorumContactMs });
     const leadershipChecks = new LeadershipChecks({
       clock,
       isAlone: () => raft.isAlone,
       readIndex: () => raft.readIndex({ timeoutMs: REQUEST_TIMEOUT_MS }),
     });
-    const meter = new AppendMeter();
-    const room = new DiskSpace({ store, clock, availability: this.availability, logger });
-    const guard = this.#bucketGuard = bucket && new bucket.BucketGuard({
-      random,
-      store: world.objectStore!,
-      clusterId,
-      self,
-      metadata,
-      clock,
-      logger,
-      isLive: (node) => liveness.isLive(node),
-      everyMs: config.bucket!.everyMs,
-    });
-    const objects = {
-      store: guard?.store as ObjectStore,
-      crc32c: world.crc32c ?? crc32cByTables,
-      sha256: world.sha256,
-    };
-    const cache = this.#cache = new RangeCache(clock, parts.memory.bytesOf("readCache"));
-    parts.memory.observe("readCache", () => cache.usedBytes);
-    const { manifests, storedLogs } = bucket?.bucketReadsOf({
-      ...objects,
-      metadata: state,
-      clock,
-      cache,
-      outcomes: new bucket.FailedReads(jobs),
-    }) ?? {};
+    const room = new DiskSpace({ ...base, availability });
+    const bucket = bucketCode && openBucket(base, { code: bucketCode, world });
+    const { manifests, storedLogs } = bucket?.reads ?? {};
     const calls = new ReplicaCalls({ clock, peers, storedLogs });
-    const freeBytes = async () => (await measure())?.freeBytes ?? Infinity;
-    const mustHaveCapacity = async (partition: string) =>
-      mustHaveSpaceToCompact(partition, { nodeId, freeBytes: await freeBytes() });
     const replicas = new Replicas({
-      random,
-      jobs,
-      nodeId,
-      store,
+      ...readOnly,
       fences,
-      metadata: state,
-      isEnded: (target) => machine.isPermanentlyEnded(target),
-      others: calls,
-      storedLogs,
-      measure,
-      copyBytesMax: parts.memory.bytesOf("copies"),
-      crc32c: world.crc32c ?? crc32cByTables,
-      onFenced: (partition, segment) => this.segments.fenced(partition, segment),
       room,
-      mustHaveSpaceForRewrite: mustHaveCapacity,
-      isDeleteDeferred: (name) => this.#backup?.isDeleteDeferred(name) ?? false,
-      urgent: parts.urgent,
-      clock,
-      logger,
-      events,
+      storedLogs,
+      others: calls,
+      copyBytesMax: memory.bytesOf("copies"),
+      isEnded: (target) => machine.isPermanentlyEnded(target),
+      onFenced: (partition, segment) => segments.fenced(partition, segment),
+      mustHaveSpaceForRewrite: (partition) => compaction.mustHaveCapacity(partition),
+      isDeleteDeferred: (name) => backup.isDeleteDeferred(name),
     });
-    const producerBudget = new ProducerBudget(clock, parts.memory.bytesOf("producers"));
-    parts.memory.observe("producers", () => producerBudget.usedBytes);
+    const producerBudget = new ProducerBudget(clock, memory.bytesOf("producers"));
+    memory.observe("producers", () => producerBudget.usedBytes);
     const segments: Segments = this.segments = new Segments({
-      random,
+      ...base,
       producerBudget,
-      nodeId,
-      nodeEpoch: self.nodeEpoch,
-      store,
       leases,
       leadershipChecks,
-      metadata,
-      clock,
-      crc32c: world.crc32c ?? crc32cByTables,
-      logger,
-      meter,
       room,
       limits: {
         entries: config.maxSegmentEntries,
@@ -316,216 +228,98 @@ export class Services {
       sourceOf: (partition) => new CursorSource(routes, partition),
       onReadable: (partition, end, lastStableOffset) => {
         watermarkWatcher.grown(partition, end, lastStableOffset);
-        led.grown(partition);
+        queues.leader.onNewData(partition);
       },
-      onSealing: (partition) => led.handOver(partition),
-      events,
+      onSealing: (partition) => queues.leader.handOver(partition),
     }, { replicas, fences, jobs });
-    const routes: Routes = new Routes({
-      random,
-      nodeId,
-      clusterId,
-      metadata,
-      segments,
-      peers,
-      clock,
-      unpacking: parts.unpacking,
-      memory: parts.memory,
-      cache,
-      joinTransaction: (join) => this.broker.transactionCalls.join(join),
+    const link = recoveryLink(nodeId, calls, replicas);
+    const placeMany = new OncePerTurn(clock, () => placer.placeMany());
+    const failover = this.#failover = new Failover({
+      ...base,
+      link,
+      placeNext: (partition) => placeMany.value(partition),
+      failoverMsLeft: (node) => Math.min(detector.msUntilDown(node), liveness.usableMsLeft(node)),
     });
-    const available = new OncePerTurn(clock, () => new Set(liveness.availableNodes()));
-    const zoneParts = { routes, isAvailable: (node: number) => available.value.has(node) };
-    const watermarkWatcher = this.#watermarkWatcher = new WatermarkWatcher(routes, clock);
-    this.#takeovers = new Takeovers({
-      clock,
-      metadata,
-      peers,
+
+    // Request routing.
+    const routes: Routes = new Routes({
+      ...base,
+      segments,
+      joinTransaction: (join) => transactions.calls.transactionCalls.join(join),
+    });
+    const watermarkWatcher = new WatermarkWatcher(routes, clock);
+    const takeovers = new Takeovers({
+      ...base,
       watermarkWatcher,
       isLeaving: (id) => !liveness.isLive(id) || unavailableNodes.has(machine.state.nodes.get(id)!),
     });
-    const queueClock = new GuardedClock(clock, { bugs: parts.bugs, part: "queues", random });
-    const dates = () => clock.currentWallTimes();
-    const queueParts = { clock: queueClock, dates, logger, metadata, routes, random };
-    const queueBytes = parts.memory.bytesOf("queues"),
-      pendingMessageMemory = new PendingMessageMemory(0.875 * queueBytes);
-    parts.memory.observe("queues", () => pendingMessageMemory.usedBytes);
-    const isolation = new MemberIsolation({
-      clock,
-      routes,
-      liveNodes: () => [...metadata.state.nodes.keys()].filter((node) => liveness.isLive(node)),
-    });
-    const led = this.#queues = new LeaderQueues({
-      ...queueParts,
-      jobs,
-      storageQuotas,
-      lists: new NodeLists(0.125 * queueBytes, config.bounds?.lists),
-      pendingMessageMemory,
-      crc32c: world.crc32c ?? crc32cByTables,
-      broker: () => this.broker,
-      grantedAclsOf: (user) => grantedAclsOf(metadata.state.users, user),
-    });
-    const forwardedTakes = new ForwardedTakes({
-      clock: queueClock,
-      routes,
-      led,
-      topicOf: (id) => metadata.state.queues.byId.get(id)?.topic,
-    });
-    const link = recoveryLink(self.id, calls, replicas);
-    const placeMany = new OncePerTurn(clock, () => placer.placeMany());
-    this.#failover = new Failover({
-      random,
-      metadata,
-      link,
-      jobs,
-      placeNext: (partition) => placeMany.value(partition),
-      clock,
-      logger,
-      events,
-      isRaftLeader: () => raft.isLeader,
-      failoverMsLeft: (node) => Math.min(detector.look(node), liveness.usableMsLeft(node)),
-    });
-    const settings = new NodeSettings(config, metadata);
+
+    // Cluster management.
     const balanceAfterMs = settings.get("balanceAfterMs");
-    this.#repair = new Repair({
-      random,
-      jobs,
-      nodeId,
-      raft,
-      metadata,
+    // Repair uses `isLive`, not `availableNodes`. A stopping node accepts no new replicas, but may be the only source.
+    const repair = this.#repair = new Repair({
+      ...base,
       link,
       topology,
       absentMs: (node) => liveness.absentMs(node),
       moves: {
-        availableNodes: () => liveness.availableNodes(),
+        availableNodes,
         moveBytesPerSecond: (node) => settings.get("moveBytesPerSecond", node),
         everyMs: config.monitorCheckMs,
         bounds: { afterMs: balanceAfterMs, ...config.bounds?.rebalance },
       },
       hasBucket: bucket !== undefined,
-      clock,
-      logger,
-      // Not `availableNodes`: a node that is shutting down gets nothing new, but may hold the only replica to copy
-      // from.
-      isLive: (node) => liveness.isLive(node),
-      isLost: (node) => liveness.isLost(node),
     });
-    this.#backup = bucket && new bucket.Backup({
-      ...objects,
-      nodeId,
-      raft,
-      peers,
-      machine,
-      metadata,
-      segments,
-      clock,
-      logger,
-      config: config.bucket!,
-      bounds: config.bounds?.bucket,
-      clusterId,
-      nodeEpoch: self.nodeEpoch,
-      logs: store,
-      meter,
-      buildObject: guard!.guarded(
-        world.buildObject ??
-          bucket.objectBuilderOf({
-            ...objects,
-            store: world.objectStore!,
-            readFile: store.readFile,
-            clock,
-          }),
-      ),
-      jobs,
-      random,
-      recheckBucket: () => guard!.recheck(),
-      unseenNodes: () => guard!.health.unseenNodes,
-      isLive: (node) => liveness.isLive(node),
-      isDiskFull: () => this.availability.isDiskFull,
-    });
-    this.#tiers = bucket && new bucket.Tiers({
-      ...objects,
-      clusterId,
-      metadata,
-      segments,
-      clock,
-      logger,
-      jobs,
-      digest: link.digest,
-      isLive: (node) => liveness.isLive(node),
-      isRaftLeader: () => raft.isLeader,
-      bounds: { ...bucket.BUCKET_BOUNDS, ...config.bounds?.bucket },
-      sharingProblem: () => guard!.notSharedReason,
-      everyMs: config.monitorCheckMs,
-    });
-    this.#scrub = new Scrub({
-      jobs,
-      store,
-      clock,
-      random,
-      logger,
+    const scrub = new Scrub({
+      ...base,
       bytesPerSecond: config.scrubBytesPerSecond === -1 ? undefined : config.scrubBytesPerSecond,
       isSealed: (target) => {
         const partition = machine.state.partitions.get(target.partition);
         return (partition && segmentOf(partition, target.segment))?.count !== null;
       },
-      onCorruption: () => segments.replicas.repairCorrupt(),
+      onCorruption: () => replicas.repairCorrupt(),
     });
-    const compaction: CompactorParts = {
-      jobs,
-      jobName: "compaction",
-      partitions: () => state().partitions.keys().filter((name) => name !== INTERNAL_OFFSETS_TOPIC),
-      nodeId,
-      metadata,
-      store,
-      link,
-      routes,
-      liveness,
-      placer,
-      clock,
-      logger,
-      mustHaveCapacity,
-      nodeEpoch: self.nodeEpoch,
-      random,
-      startCleaner: world.startCleaner ?? (() => new Cleaner()),
-      segmentBytes: config.maxSegmentBytes,
-      everyMs: config.monitorCheckMs,
-      get bytesPerSecond() {
-        return settings.get("compactionBytesPerSecond");
-      },
-      keyBytesMax: config.bounds?.keyBytes ?? parts.memory.bytesOf("compaction"),
-      queues: led,
-      backup: this.#backup
-        ? { everyMs: config.bucket!.everyMs, upload: (log) => this.#backup!.uploadNewLog(log) }
-        : null,
-    };
-    this.#compactor = new Compactor(compaction);
-    // No setting stops it, and neither does the bucket: each new coordinator would read more.
-    this.#cursorsCompactor = new Compactor({
-      ...compaction,
-      jobName: "offset-compaction",
-      partitions: () => [INTERNAL_OFFSETS_TOPIC],
-      backup: null,
-      bytesPerSecond: NODE_SETTINGS.compactionBytesPerSecond.default,
-    });
-    this.membership = new Membership({
-      jobs,
-      raft,
-      metadata,
-      clock,
-      logger,
-      self,
-      versionOf: (node) => node === self.id ? PROTOCOL_VERSION : peers.helloOf(node)?.version ?? 0,
+    const membership = this.membership = new Membership({
+      ...base,
+      versionOf: (node) => node === nodeId ? PROTOCOL_VERSION : peers.helloOf(node)?.version ?? 0,
       silentMs: (node) => liveness.silentMs(node),
       findPeers: () => findPeers(peers, membersOf(config)),
     });
-    this.#secretRotation = new SecretRotation({
-      ...parts,
-      metadata,
-      clock,
-      random,
-      isLive: (node) => liveness.isLive(node),
+    const secretRotation = this.#secretRotation = new SecretRotation(base);
+    const housekeeping = this.#housekeeping = new Housekeeping({
+      ...base,
+      segments,
+      liveness,
+      placer,
+      volumes,
+      clock: world.clock,
+      everyMs: config.monitorCheckMs,
+      balancer: new LeaderBalancer({ ...readOnly, liveness, topology, afterMs: balanceAfterMs }),
+      expireOffsets: async () => {
+        for (const feature of all) await feature.expire?.();
+      },
     });
-    const queueMeter = new QueueMeter({ clock, metadata, led });
+
+    // Features and the broker.
+    const isolation = new IsolationDetector(base);
+    const usableNodes = new UsableNodes(base);
+    const context = {
+      ...base,
+      liveness,
+      placer,
+      segments,
+      link,
+      routes,
+      watermarkWatcher,
+      takeovers,
+      isolation,
+      isUsable: (node: number) => usableNodes.has(node),
+      grantedAclsOf: (user: string) => grantedAclsOf(metadata.state.users, user),
+      broker: () => this.broker,
+    };
+    this.features = createFeatures(context, { bucket, startCleaner: world.startCleaner });
+    const { features } = this, { backup, compaction, groups, queues, transactions } = features;
+    const all: readonly Feature[] = Object.values(features);
     parts.registry.register(
       { metrics: [...raftMetrics(raft), ...storageMetrics(store, world.volume)] },
       meter,
@@ -533,195 +327,136 @@ export class Services {
       producerBudget,
       routes.zones,
       watermarkWatcher,
-      queueMeter,
-      this.#repair,
-      this.#scrub,
-      this.#compactor,
-      guard,
-      this.#backup,
+      repair,
+      scrub,
+      ...all,
     );
-    this.broker = new ClusterBroker({
-      jobs,
-      clock,
-      logger,
-      random,
-      clusterId,
-      routes,
-      crc32c: world.crc32c ?? crc32cByTables,
-      watermarkWatcher,
+    this.broker = createClusterBroker({
+      ...context,
+      features,
       leadershipChecks,
-      zoneFetch: (rack, mayRead) => new ZoneFetch(zoneParts, rack, mayRead),
-      storageQuotas,
-      takeovers: this.#takeovers,
-      secretRotation: this.#secretRotation,
-      metadata,
-      queues: new Queues({
-        ...queueParts,
-        led,
-        forwarded: forwardedTakes,
-        isolation,
-        isLive: (node) => liveness.isLive(node),
-      }),
-      imports: (admin) =>
-        new TopicImports({
-          nodeId,
-          admin,
-          metadata,
-          store,
-          clock,
-          random,
-          crc32c: world.crc32c ?? crc32cByTables,
-          segmentBytes: config.maxSegmentBytes,
-        }),
-      settings,
-      placeFirst: (wanted) => placer.placeFirst(wanted),
+      secretRotation,
       node: {
-        config,
-        identity,
-        backend: world.disk.backend,
-        raft,
-        metadata: state,
+        ...readOnly,
         segments,
-        store,
-        jobs,
-        registry: parts.registry,
-        rebalance: () => this.#repair.rebalance,
-        bucket: () => this.bucketReport,
-        compaction: () => {
-          const { report } = this.#compactor;
-          return {
-            ...report,
-            waiting: [...this.#cursorsCompactor.report.waiting, ...report.waiting],
-          };
-        },
-        isLost: (node) => liveness.isLost(node),
-        isLive: (node) => liveness.isLive(node),
         topology,
-        meter,
-        clock,
+        backend: world.disk.backend,
         startedMs: clock.nowMs(),
-        bugs: parts.bugs,
-        queues: () => queueMeter.now(),
-        isDiskFull: () => this.availability.isDiskFull,
+        rebalance: () => repair.rebalance,
+        bucket: backup.report,
+        compaction: compaction.report,
+        queues: queues.report,
       },
     });
-    const cluster = { clusterId, secret: parts.secret, random };
+
     const answered = (node: number) => routes.forwarded.drained(node);
     this.endpoints = [
-      serveMetadata({ raft, metadata }),
-      serveJoin({ raft, metadata, peers, cluster }),
+      serveMetadata(base),
+      serveJoin({ raft, metadata, peers, cluster: base }),
       serveDiscovery(peers),
       serveAvailability({ metadata, unavailableNodes, answered }),
-      this.#secretRotation.endpoints,
+      secretRotation.endpoints,
       detector.endpoints,
       volumes.endpoints,
       serveReplicas(segments, clock),
       ...servePartitions(routes, watermarkWatcher),
-      serveGroups(() => this.broker.groups),
-      serveTransactions(this.broker.transactions),
-      serveQueues({ clock: queueClock, led }),
-      isolation.endpoints,
-      forwardedTakes.endpoints,
-      storageQuotas.endpoints,
+      parts.storageQuotas.endpoints,
       serveStatus(() => this.broker.status()),
-      this.#backup?.endpoints ?? serveBackup({ nodeId, segments }, null),
+      ...all.flatMap((feature) => feature.endpoints),
     ];
-    this.#housekeeping = new Housekeeping({
-      metadata,
+    this.#startOrder = [
+      leases,
       segments,
-      liveness,
-      placer,
-      volumes,
-      logger,
+      failover,
+      repair,
+      backup,
+      scrub,
+      ...all,
+      membership,
+      secretRotation,
+      housekeeping,
+    ];
+    this.#notifyOrder = [
+      leases,
+      { metadataChanged: (change) => this.#notifySegments(change) },
+      compaction,
+      transactions,
+      { metadataChanged: () => takeovers.changed() },
+      queues,
+      { metadataChanged: (change) => this.#notifyCluster(change) },
+      ...all,
+    ];
+    this.#stopOrder = [
       jobs,
-      clock: world.clock,
-      expireOffsets: async () => {
-        await this.broker.groups.expire();
-        await this.broker.transactions.expire();
-      },
-      meter,
-      everyMs: config.monitorCheckMs,
-      balancer: new LeaderBalancer({
-        nodeId,
-        metadata: state,
-        liveness,
-        topology,
-        clock,
-        afterMs: balanceAfterMs,
-      }),
-    });
-  }
-
-  /** `undefined`: the node has no bucket. */
-  get backupStatus(): BackupStatus | undefined {
-    return this.#backup?.status;
-  }
-
-  /** `null`: the node has no bucket. */
-  get bucketReport(): BucketReport | null {
-    return this.#backup ? { ...this.#bucketGuard!.health, ...this.#backup.status } : null;
+      parts.storageQuotas,
+      availability,
+      housekeeping,
+      transactions,
+      groups,
+      this.broker.imports,
+      parts.rollbackDetector,
+      membership,
+      secretRotation,
+      repair,
+      backup,
+      scrub,
+      compaction,
+      failover,
+      detector,
+      ...all,
+      { stop: () => watermarkWatcher.close() },
+      cache,
+      segments,
+      metadata,
+      leases,
+    ];
   }
 
   start(): void {
-    const { machine } = this.#parts;
-    machine.subscribe((change) => {
-      this.#leases.metadataChanged();
-      if (change === null) this.#restored();
-      else if (change.kind === "partition") {
-        this.segments.partitionChanged(change.partition, change.segment);
-        const isCursors = change.partition === INTERNAL_OFFSETS_TOPIC;
-        (isCursors ? this.#cursorsCompactor : this.#compactor).partitionChanged(change.partition);
-        if (isCursors) this.broker.transactions.check();
-      } else if (change.kind === "gone") this.segments.replicas.segmentsRemoved(change.partition);
-      else if (change.kind === "node" || change.kind === "reassignment") {
-        this.#housekeeping.checkSegments();
-      }
-      this.#takeovers.changed();
-      this.#queues.metadataChanged(change);
-      this.#failover.changed();
-      this.#repair.changed(change);
-      if (change === null || change.kind === "node" || change.kind === "secret") {
-        this.#secretRotation.changed();
-      }
-      if (change === null || change.kind === "node") {
-        this.membership.nodesChanged();
-        this.#bucketGuard?.nodesChanged();
-        this.#parts.rollbackDetector.nodesChanged();
-      }
+    const listeners = new Set(this.#notifyOrder);
+    this.#parts.machine.subscribe((change) => {
+      for (const listener of listeners) listener.metadataChanged?.(change);
+      if (change === null || change.kind === "node") this.#parts.rollbackDetector.nodesChanged();
     });
-    this.#leases.start();
-    this.segments.start();
-    this.#failover.start();
-    this.#repair.start();
-    this.#bucketGuard?.start();
-    this.#backup?.start();
-    this.#tiers?.start();
-    this.#scrub.start();
-    this.#compactor.start();
-    // It starts when there is such a topic: an idle node has no timer for it.
-    this.#cursorsCompactor.partitionChanged(INTERNAL_OFFSETS_TOPIC);
-    this.membership.start();
-    this.#secretRotation.start();
-    this.#housekeeping.start();
-    this.#takePart();
+    for (const component of new Set(this.#startOrder)) component.start?.();
+    this.#startReplicas();
   }
 
-  /** A snapshot replaced the metadata state. It doesn't list what was removed, so everything is checked. */
-  #restored(): void {
-    this.segments.metadataChanged();
-    this.segments.replicas.segmentsRemoved(null);
-    this.#cursorsCompactor.partitionChanged(INTERNAL_OFFSETS_TOPIC);
-    this.broker.transactions.check();
+  stop(): void {
+    this.#isStopped = true;
+    for (const component of new Set(this.#stopOrder)) component.stop?.();
   }
 
-  /** Raft's view of the cluster changed. */
+  #notifySegments(change: Change | null): void {
+    if (change === null) {
+      // A snapshot doesn't list what was removed, so check everything.
+      this.segments.metadataChanged();
+      this.segments.replicas.segmentsRemoved(null);
+    } else if (change.kind === "partition") {
+      this.segments.partitionChanged(change.partition, change.segment);
+    } else if (change.kind === "gone") {
+      this.segments.replicas.segmentsRemoved(change.partition);
+    } else if (change.kind === "node" || change.kind === "reassignment") {
+      this.#housekeeping.checkSegments();
+    }
+  }
+
+  #notifyCluster(change: Change | null): void {
+    this.#failover.changed();
+    this.#repair.changed(change);
+    const isNodeChange = change === null || change.kind === "node";
+    if (isNodeChange || change.kind === "secret") this.#secretRotation.changed();
+    if (isNodeChange) this.membership.nodesChanged();
+  }
+
+  /** Handles a change of the Raft status. */
   raftChanged(): void {
     this.#leases.check();
     this.membership.raftChanged();
     const { role } = this.#parts.raft.status;
     if (role === this.#raftRole) return;
     this.#raftRole = role;
-    // Not in the middle of Raft's work.
+    // Deferred, because this is a callback from Raft, which must not be re-entered.
     if (role === "leader") {
       this.#parts.world.clock.soon(() => this.#isStopped || this.detector.onElected());
     }
@@ -730,48 +465,13 @@ export class Services {
     this.#secretRotation.changed();
   }
 
-  stop(): void {
-    this.#isStopped = true;
-    this.#parts.jobs.stop();
-    this.#parts.storageQuotas.stop();
-    this.availability.stop();
-    this.#housekeeping.stop();
-    this.broker.transactions.stop();
-    this.broker.groups.stop();
-    this.broker.imports.stop();
-    this.#parts.rollbackDetector.stop();
-    this.membership.stop();
-    this.#secretRotation.stop();
-    this.#repair.stop();
-    this.#bucketGuard?.stop();
-    this.#backup?.stop();
-    this.#tiers?.stop();
-    this.#scrub.stop();
-    this.#compactor.stop();
-    this.#cursorsCompactor.stop();
-    this.#failover.stop();
-    this.detector.stop();
-    this.#queues.stop();
-    this.#watermarkWatcher.close();
-    this.#cache.stop();
-    this.segments.stop();
-    this.#metadata.stop();
-    this.#leases.stop();
-  }
-
-  /** Hands over everything that this node leads to other nodes. */
-  handOver(options?: { isLast: boolean }): Promise<void> {
-    return this.segments.handOver(options);
-  }
-
   /**
-   * Lets this node serve replicas and send its rollback counter, once it knows in which segments it must not take part.
+   * Starts to serve replicas and to send the rollback counter, once the node has determined its uncertain replicas.
    *
-   * ⛔ Not before the cluster has registered this node epoch as the latest of its disk, and Raft has accepted the node
-   * as a follower that still has its log. A node whose disk was rolled back would vouch for records that it has
-   * forgotten.
+   * ⛔ This must wait until the cluster has registered this node epoch as the latest of its data directory, and Raft has
+   * accepted the node as a follower with an intact log. Otherwise a rolled-back node would vouch for lost records.
    */
-  async #takePart(): Promise<void> {
+  async #startReplicas(): Promise<void> {
     const { events, logger, machine, rollbackDetector, peers, self, world: { clock } } =
       this.#parts;
     const fences = this.#fences;
@@ -787,19 +487,14 @@ export class Services {
     });
     await this.membership.registered();
     if (this.#isStopped) return;
-    const needsBucket = machine.state.partitions.values().some(({ segments }) =>
-      segments.some(isOffloaded)
-    );
-    if (needsBucket && this.#tiers === undefined) {
-      logger.log("error", "some segments are only in a bucket: start this node with --bucket");
-    }
+    for (const feature of Object.values<Feature>(this.features)) feature.onRegistered?.();
     events?.emit({ kind: "ready", uncertain: fences.uncertain });
     this.segments.replicas.start();
     this.availability.announceDiskFree();
     this.broker.imports.deleteLeftovers();
     const isRemoved = (incarnation: string) => machine.state.removed.has(incarnation);
     rollbackDetector.start({ clock, jobs: this.#parts.jobs, peers, isRemoved });
-    // Segments without other replicas had to wait until now.
+    // Segments whose only replica is local could not open before this point.
     this.segments.metadataChanged();
   }
 }

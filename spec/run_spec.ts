@@ -2,51 +2,51 @@
  * `deno task spec`: runs TLC on every configuration in `spec/models/` and compares the result with the expected one.
  *
  * A configuration is for `WalrusProperties.tla`, unless its first line names another module: `\* Module: Transactions`.
- * Those of another module have a folder of their own, such as `models/transactions/`.
+ * Each other module has its own directory, such as `models/transactions/`.
  *
- * The expected result is at the top of each configuration: `\* Expect: pass`, or `\* Expect: violation of X` for a
- * model with a rule that is switched off. If TLC finds no violation there, that is a failure, too: it shows that the
- * model can't detect the bug. Models with too many states have a line `\* Simulate: N traces of D steps` before it. For
- * these, TLC checks N random behaviours, which are the same in each run.
+ * The header of a configuration states the expected result: `\* Expect: pass`, or `\* Expect: violation of X` for a
+ * model with a disabled rule. Finding no violation there is also a failure, because the model cannot detect the bug.
+ * Models with too many states also have a line `\* Simulate: N traces of D steps` before it. For these, TLC checks N
+ * random behaviors with a fixed seed.
  *
- * Needs Java (11 or newer) and the jar of the TLA+ tools, which is not part of this repository:
+ * Requires Java 11 or newer and the TLA+ tools jar, which is not part of this repository:
  * `TLA2TOOLS_JAR=/path/to/tla2tools.jar deno task spec [--large] [--workers=N] [--jobs=N] [--minutes=N] [NAME…]`.
+ * If either is missing, the task prints a notice and exits with 0.
  *
- * If one of them is missing, it prints that and exits with 0. A name is that of a file, such as `crash` or
- * `transactions/offsets`, or of a module's folder. `--large` includes the folders `large/`, whose models otherwise run
- * only by name. `--jobs` runs several models at once. `--minutes` stops a model after that time and prints its
- * progress.
+ * NAME selects a file, such as `crash` or `transactions/offsets`, or a module's directory. `--large` includes the
+ * `large/` directories, whose models otherwise run only by name. `--jobs` runs several models concurrently. `--minutes`
+ * stops a model after that time and prints its progress.
  *
  * @module
  */
 
-/** The folder with the `.cfg` files, relative to this file. */
+/** The directory of the `.cfg` files, relative to this file. */
 const MODELS = "models";
 const MODULE_DEFAULT = "WalrusProperties";
 const HEAP_MEGABYTES = 600;
-/** Default for TLC's threads. With one thread, it finds the shortest counterexamples. */
+/** Default number of TLC threads. With one thread, TLC finds the shortest counterexamples. */
 const WORKERS = 1;
 const SIMULATION_SEED = 7;
 /** Disables Java's optimizing compiler, which costs more than it saves in a run of one or two minutes. */
 const QUICK_START = "-XX:TieredStopAtLevel=1";
-/** How often to read the CPU time of a running TLC, milliseconds. Linux reports it in ticks of 10 ms. */
+/** Polling interval for TLC's CPU time, in milliseconds. Linux reports it in ticks of 10 ms. */
 const CPU_POLL_MS = 200;
 const TICKS_PER_SECOND = 100;
 
 /** One configuration. */
 interface Model {
   name: string;
-  /** The TLA+ module that it is for. */
+  /** The TLA+ module that the configuration checks. */
   module: string;
-  /** Its description, from the comments at its top. */
+  /** The description from the header comments. */
   about: string;
-  /** Its size, in words. */
+  /** A description of the model's size. */
   bounds: string;
-  /** Relative to this folder. */
+  /** Path relative to this directory. */
   path: string;
   /** The property that must be violated, or `null` if there must be no violation. */
   violation: string | null;
-  /** How many random behaviours to check, or `null` to check all states. */
+  /** Number and length of the random behaviors to check, or `null` to check all states. */
   simulation: { traces: number; steps: number } | null;
 }
 
@@ -54,7 +54,7 @@ interface Model {
 interface Outcome {
   /** The violated property, or `null`. */
   violated: string | null;
-  /** Another reason why TLC stopped, like a parse error or too little memory. */
+  /** Any other reason why TLC stopped, such as a parse error or running out of memory. */
   error: string | null;
   generated: string;
   distinct: string;
@@ -68,7 +68,7 @@ if (import.meta.main) Deno.exit(await main(Deno.args));
 
 async function main(args: string[]): Promise<number> {
   const jar = Deno.env.get("TLA2TOOLS_JAR");
-  const missing = await whatIsMissing(jar);
+  const missing = await missingPrerequisite(jar);
   if (missing !== null) {
     print(`spec: skipped, ${missing}`);
     return 0;
@@ -80,7 +80,7 @@ async function main(args: string[]): Promise<number> {
   const startMs = performance.now();
   print(`${workers} worker${workers === 1 ? "" : "s"}; load ${loadText()}\n`);
   print(
-    `| model | what happens in it | bounds | TLC says | distinct states | states | depth | CPU | time |`,
+    `| model | description | bounds | result | distinct states | states | depth | CPU | time |`,
   );
   print(`| --- | --- | --- | --- | --: | --: | --: | --: | --: |`);
   let failures = 0;
@@ -109,19 +109,19 @@ function optionOf(args: string[], name: string): number | null {
   return given === undefined ? null : Number(given.slice(name.length + 3));
 }
 
-async function whatIsMissing(jar: string | undefined): Promise<string | null> {
-  if (!jar) return "TLA2TOOLS_JAR does not name the jar of the TLA+ tools";
+async function missingPrerequisite(jar: string | undefined): Promise<string | null> {
+  if (!jar) return "TLA2TOOLS_JAR is not set to the path of the TLA+ tools jar";
   try {
     await Deno.stat(jar);
   } catch {
-    return `TLA2TOOLS_JAR names ${jar}, which is not there`;
+    return `TLA2TOOLS_JAR is set to ${jar}, which does not exist`;
   }
   try {
     const { success } = await new Deno.Command("java", { args: ["-version"], stderr: "null" })
       .output();
-    return success ? null : "java does not run";
+    return success ? null : "java failed to run";
   } catch {
-    return "there is no java on the PATH";
+    return "java was not found on the PATH";
   }
 }
 
@@ -134,7 +134,7 @@ function chosenModels({ isLarge, names }: { names: string[]; isLarge: boolean })
   });
 }
 
-/** The paths of the folder's own configurations, and then those of the folders in it. */
+/** Returns the paths of the configurations in a directory, followed by those in its subdirectories. */
 function configurationsIn(folder: string): string[] {
   const entries = [...Deno.readDirSync(new URL(`${folder}/`, import.meta.url))];
   const paths = (some: Deno.DirEntry[]) => some.map(({ name }) => `${folder}/${name}`).sort();
@@ -152,20 +152,20 @@ function headOf(path: string): Omit<Model, "name"> {
   const head =
     /^((?:\\\* .*\n)*?)(?:\\\* Simulate: (\d+) traces of (\d+) steps\n)?\\\* Expect: (?:pass|violation of (\w+))$/m;
   const match = head.exec(text);
-  if (!match) throw new Error(`${path} does not say what to expect: add a line "\\* Expect: …"`);
+  if (!match) throw new Error(`${path} has no expected result: add a line "\\* Expect: …"`);
   const about = match[1]!.replaceAll("\\* ", "").trim().replaceAll("\n", " ");
   const simulation = match[2] ? { traces: Number(match[2]), steps: Number(match[3]) } : null;
   const bounds = module === MODULE_DEFAULT ? boundsOf(text) : limitsOf(text);
   return { path, module, about, violation: match[4] ?? null, simulation, bounds };
 }
 
-/** The constants whose names begin with `Max`, unless they are 0: "MaxTransactions 2, MaxFailovers 1". */
+/** Formats the nonzero constants whose names start with `Max`: "MaxTransactions 2, MaxFailovers 1". */
 function limitsOf(text: string): string {
   return [...text.matchAll(/\b(Max\w+) = ([1-9]\d*)/g)]
     .map(([, name, value]) => `${name} ${value}`).join(", ");
 }
 
-/** "3 nodes, 2 segments of 2, 3 entries, 1 crash" */
+/** Formats the bounds of the default module: "3 nodes, 2 segments of 2, 3 entries, 1 crash". */
 function boundsOf(text: string): string {
   const numberOf = (name: string) =>
     Number(new RegExp(`^  ${name} = (\\d+)$`, "m").exec(text)?.[1]);
@@ -179,7 +179,7 @@ function boundsOf(text: string): string {
     ...(numberOf("MaxTakes") > 0 ? [`cursor to ${numberOf("MaxTakes")}`] : []),
     ...some(numberOf("MaxCrashes"), "crash", "crashes"),
     ...some(numberOf("MaxWipes"), "lost disk", "lost disks"),
-    ...(numberOf("MaxRecoverers") > 1 ? [`${numberOf("MaxRecoverers")} failovers at once`] : []),
+    ...(numberOf("MaxRecoverers") > 1 ? [`${numberOf("MaxRecoverers")} concurrent failovers`] : []),
   ].join(", ");
 }
 
@@ -219,12 +219,12 @@ async function check(
       ? setTimeout(() => tlc.kill(), given.minutesMax * 60_000)
       : undefined;
     let cpuS: number | null = null;
-    const look = setInterval(() => cpuS = cpuSecondsOf(tlc.pid) ?? cpuS, CPU_POLL_MS);
+    const poll = setInterval(() => cpuS = cpuSecondsOf(tlc.pid) ?? cpuS, CPU_POLL_MS);
     const { stdout } = await tlc.output();
     clearTimeout(limit);
-    clearInterval(look);
-    const said = new TextDecoder().decode(stdout);
-    const outcome = model.simulation === null ? understand(said) : understandSimulation(said);
+    clearInterval(poll);
+    const output = new TextDecoder().decode(stdout);
+    const outcome = model.simulation === null ? parseOutput(output) : parseSimulationOutput(output);
     return { ...outcome, durationS: (performance.now() - startMs) / 1000, cpuS };
   } finally {
     await Deno.remove(scratch, { recursive: true });
@@ -250,33 +250,33 @@ function simulationArgs({ simulation }: Model): string[] {
 }
 
 /** Parses TLC's output. */
-function understand(said: string): Omit<Outcome, "durationS" | "cpuS"> {
+function parseOutput(output: string): Omit<Outcome, "durationS" | "cpuS"> {
   const violation =
-    /^Error: (?:Invariant|Action property|Temporal property) (\w+) (?:is|was) violated/m.exec(said);
-  const isComplete = said.includes("Model checking completed. No error has been found.");
-  const counts = [...said.matchAll(/([\d,]+) states generated.*?, ([\d,]+) distinct states/g)].at(
+    /^Error: (?:Invariant|Action property|Temporal property) (\w+) (?:is|was) violated/m.exec(output);
+  const isComplete = output.includes("Model checking completed. No error has been found.");
+  const counts = [...output.matchAll(/([\d,]+) states generated.*?, ([\d,]+) distinct states/g)].at(
     -1,
   );
   const otherError = violation === null && !isComplete
-    ? /^Error: (.*)$/m.exec(said)?.[1] ?? "stopped before its end, no error until then"
+    ? /^Error: (.*)$/m.exec(output)?.[1] ?? "incomplete, no error found so far"
     : null;
   return {
     violated: violation?.[1] ?? null,
     error: otherError,
     generated: counts?.[1] ?? "?",
     distinct: counts?.[2] ?? "?",
-    depth: /depth of the complete state graph search is (\d+)/.exec(said)?.[1] ??
-      [...said.matchAll(/^Progress\((\d+)\)/gm)].at(-1)?.[1] ?? "?",
+    depth: /depth of the complete state graph search is (\d+)/.exec(output)?.[1] ??
+      [...output.matchAll(/^Progress\((\d+)\)/gm)].at(-1)?.[1] ?? "?",
   };
 }
 
-/** Parses TLC's output for random behaviours. There, TLC counts neither distinct states nor the depth. */
-function understandSimulation(said: string): Omit<Outcome, "durationS" | "cpuS"> {
-  const outcome = understand(said);
-  const generated = /^The number of states generated: ([\d,]+)/m.exec(said)?.[1];
-  const traces = [...said.matchAll(/, ([\d,]+) traces generated/g)].at(-1)?.[1];
+/** Parses the output of TLC's simulation mode, which reports neither distinct states nor the depth. */
+function parseSimulationOutput(output: string): Omit<Outcome, "durationS" | "cpuS"> {
+  const outcome = parseOutput(output);
+  const generated = /^The number of states generated: ([\d,]+)/m.exec(output)?.[1];
+  const traces = [...output.matchAll(/, ([\d,]+) traces generated/g)].at(-1)?.[1];
   const isComplete = outcome.violated === null && generated !== undefined &&
-    !/^Error: /m.test(said);
+    !/^Error: /m.test(output);
   return {
     ...outcome,
     error: isComplete ? null : outcome.error,
@@ -304,7 +304,7 @@ function row(model: Model, outcome: Outcome, isGood: boolean): string {
   return `| ${cells.join(" | ")} |`;
 }
 
-/** 1234567 as 1,234,567. */
+/** Adds thousands separators: 1,234,567. */
 function grouped(digits: string): string {
   return digits.replaceAll(",", "").replace(/\B(?=(\d{3})+$)/g, ",");
 }

@@ -1,5 +1,5 @@
 /**
- * The store: connects the commit cycle, the journal, the checkpoints and the data files.
+ * The log store, which ties together the group commit, the journal, the checkpoints and the data files.
  *
  * @module
  */
@@ -73,27 +73,27 @@ import { ColdLogs } from "./cold/mod.ts";
 import { checkRange, LogReader } from "./reading/mod.ts";
 import type { FoundCheckpoint, Recovered } from "./recovery/mod.ts";
 
-/** What a store is made of. */
+/** Dependencies and recovered state of a store. */
 interface WalStoreOptions
   extends Omit<StoreParts, "epoch" | "indexes" | "journaled" | "key" | "mark" | "pool"> {
   crc: Crc32c;
   durability: Durability;
   bootId: string;
   recovered: Recovered;
-  /** The space of the logs that recovery has found in the cold list. */
+  /** Space occupied by the cold logs that recovery found. */
   coldRanges: readonly ExtentLocation[];
   reserve: ReserveOptions | null;
-  /** The checkpoint that it was recovered from; `null` for a new store. */
+  /** The checkpoint that recovery used, or `null` for a new store. */
   checkpoint: FoundCheckpoint["file"];
 }
 
-/** {@link LogStore} on a disk. Made by `openLogStore`. */
+/** Implements {@link LogStore}. Owns all logs and the components that write them. Created by `openLogStore`. */
 export class WalStore implements LogStore {
   readonly recovery: RecoveryReport;
   /** See {@link LogReader}. */
   readonly reader: LogReader;
   readonly #parts: StoreParts;
-  /** What each checkpoint says of the store, besides its logs. */
+  /** Store-wide fields of every checkpoint. */
   readonly #identity: Pick<StoreImage, "storeId" | "salt" | "bootId" | "durability">;
   readonly #isNew: boolean;
   readonly #logs = new Map<string, WalLog>();
@@ -146,8 +146,8 @@ export class WalStore implements LogStore {
     });
     mustDifferInName(image.logs.filter(({ id }) => id !== CATALOG_LOG_ID));
     for (const log of image.logs) if (log.id !== CATALOG_LOG_ID) this.#add(log);
-    // ⛔ The old journal is kept until this process has written its own checkpoints. After a power loss
-    // before that, the next start reads the old journal again.
+    // ⛔ Retain the old journal until this process has written its own checkpoints. After a power loss before then, the
+    // next recovery replays the old journal again.
     const last = image.logs.find(({ id }) => id === CATALOG_LOG_ID) ??
       newLogImage(CATALOG_LOG_ID, "catalog", null);
     const log = new LogState(last, { files, durability: "each" });
@@ -163,7 +163,7 @@ export class WalStore implements LogStore {
     const placer = new ExtentPlacer(parts, allocator);
     const journal = new Journal(parts, { allocator, list: placer.list, log });
     const layout = new CycleLayout(parts, journal, placer);
-    // Records move while the commit cycle writes, so they need a placer of their own.
+    // The mover runs concurrently with the commit cycle, so it needs its own placer.
     const mover = new RecordMover(parts, journal, new ExtentPlacer(parts, allocator));
     const checkpoints = new CheckpointManager(parts, {
       checkpoint,
@@ -221,7 +221,7 @@ export class WalStore implements LogStore {
     const unusedBytes = () => this.unusedBytes;
     return {
       ...commit.counts,
-      // It takes time to count, and frequent callers want only the counters.
+      // Computed lazily, because it is expensive and frequent callers need only the counters.
       get fileBytes() {
         return files.totalBytes - files.holeBytes - eraser.returningBytes;
       },
@@ -266,7 +266,7 @@ export class WalStore implements LogStore {
     this.#mustBeOpen();
     mustBeLogName(name);
     if (this.#nextLogId >= U32_MAX) throw noLogIds();
-    if (this.#logs.has(name)) throw new LogExistsError(`There is a log named ${name} already.`);
+    if (this.#logs.has(name)) throw new LogExistsError(`A log named ${name} already exists.`);
     const { records } = this.#commit.filling;
     const gone = this.#deletions.unlogged(name);
     if (gone !== undefined) records.push({ kind: "deleted", logId: gone });
@@ -295,7 +295,7 @@ export class WalStore implements LogStore {
     return this.#closing;
   }
 
-  // What logs ask for.
+  // Methods called by `WalLog`.
 
   append(log: WalLog, batch: RecordBatch, waiter: AppendWaiter): void {
     const refusal = this.#refusal(log, batch);
@@ -303,9 +303,9 @@ export class WalStore implements LogStore {
     const position = log.endPosition;
     if (batch.count === 0) return resolveLater(waiter, position);
     const payloadBytes = payloadBytesOf(batch);
-    assert(payloadBytes !== null, "a batch has whole records, and as many as it says");
+    assert(payloadBytes !== null, "a batch's records must be complete and match its counts");
     const isControl = batch.entryCount === 0;
-    // Mostly the name needn't be looked at. With thousands of logs it is in no cache.
+    // Avoid reading the name if possible. With thousands of logs, that would be a CPU cache miss.
     const mayHaveShare = isControl || log.isCriticalLog || this.#reserve.hasUrgent;
     const share = mayHaveShare ? this.#reserve.shareOf(log.name, isControl) : null;
     this.#commit.append(log, batch, payloadBytes);
@@ -316,7 +316,7 @@ export class WalStore implements LogStore {
     );
   }
 
-  /** Appends that may use the reserve also tell it when there was no room. */
+  /** Wraps the waiter of an append that may use reserved space, so that a disk-full error also reaches the reserve. */
   #watched(waiter: AppendWaiter, share: NonNullable<ReturnType<Reserve["shareOf"]>>): AppendWaiter {
     const appended = Promise.withResolvers<number>();
     this.#reserve.watch(share, appended.promise).then(
@@ -328,7 +328,7 @@ export class WalStore implements LogStore {
 
   async sync(log: LogState): Promise<void> {
     this.#mustNotHaveFailed();
-    // An empty log may not exist on disk yet.
+    // Always sync an empty log, because it may not exist on disk yet.
     if (log.endPosition > 0 && log.durablePosition === log.endPosition) return;
     await this.#commit.sync();
   }
@@ -366,7 +366,7 @@ export class WalStore implements LogStore {
     for (;;) {
       const { changes } = log;
       this.#mustTakeChanges(log);
-      // What stays must be durable before the cut is: recovery does not scan before a cut.
+      // The retained records must be durable first, because recovery does not scan before a truncation point.
       await this.#commit.sync();
       this.#mustTakeChanges(log);
       if (position === log.endPosition) return;
@@ -377,7 +377,7 @@ export class WalStore implements LogStore {
         this.#mustBeInExtents(log, { position: end, changes });
         continue;
       }
-      // Records may have moved beside the cycle that synced, or later. Only the journal has them durably then.
+      // Records that moved during or after the synced cycle are durable only in the journal, so sync again.
       if (log.extentsSyncedPosition < position) continue;
       const cut = await this.reader.pointAt(log, position);
       if (log.changes !== changes) continue;
@@ -385,8 +385,8 @@ export class WalStore implements LogStore {
       const lastControl = lastExtent === undefined || lastExtent.lastControl < 0
         ? -1
         : await this.reader.lastControlFrame(log, lastExtent, cut.point.position);
-      // Appends that arrived meanwhile follow the cut: they must be written first. ⛔ If another cut or a
-      // trim was faster, it may have freed the extents found here. This cut would give them back to the log.
+      // Retry if appends arrived in the meantime, because they must be written first. ⛔ Also retry after a concurrent
+      // truncation or trim. It may have freed the extents found here, and this truncation would restore them to the log.
       const isStill = !this.#isClosed && log.changes === changes && !log.isDirty &&
         log.endPosition === log.extentsWritten.position &&
         log.extents[cut.extentIndex] === lastExtent && !log.isClosed;

@@ -1,5 +1,5 @@
 /**
- * What every listener of a process needs: to continue after a failed accept, and to bound unauthenticated connections.
+ * Helpers for all listeners: an accept loop that survives failures, and a limit on unauthenticated connections.
  *
  * @module
  */
@@ -11,35 +11,35 @@ import type { Logger } from "./logger.ts";
 import { type Connection, formatAddress, type Listener } from "./network.ts";
 
 /**
- * Pause after a failed accept, milliseconds. If the process has no file descriptors left, a retry would fail at once.
+ * Backoff after a failed accept, in milliseconds. Without free file descriptors, an immediate retry would fail again.
  */
 const ACCEPT_BACKOFF_MS = 100;
 /**
- * Failures are logged at most this often, milliseconds. ⛔ Also if some connections are accepted between them, as old ones
- * end: ten lines a second could fill the disk.
+ * Minimum interval between logged failures, in milliseconds. ⛔ It applies even if some accepts succeed in between, as
+ * old connections close. Ten lines per second could fill the disk.
  */
 const FAILURE_LOG_MS = 60_000;
-/** Estimate for accepting a connection, for its first request, or for its end, in milliseconds. */
+/** Estimated cost of accepting a connection, handling its first request, or closing it, in milliseconds. */
 export const CONNECTION_STEP_MS = 0.25;
 
 /**
- * Admits the accept of a connection, its first request, or its end. See `Scheduler.admit()`.
+ * Admission control for accepting a connection, handling its first request, or closing it. See `Scheduler.admit()`.
  *
- * ⛔ Accepts wait in the same lane as first requests, so they can't run ahead. Connections that wait for their first
- * request have not logged in, and there is a limit for those.
+ * ⛔ Accepts share a scheduler lane with first requests, so they cannot outpace them. Connections that wait for their
+ * first request are unauthenticated, and the number of those is limited.
  */
 export function admitConnection(turns: Scheduler): Promise<void> | undefined {
   return turns.admit("connection", CONNECTION_STEP_MS);
 }
 
-/** What {@link acceptAll} needs. `who`: the kind of peers that connect here, for the log. */
+/** Options of {@link acceptAll}. `who` names the kind of peer that connects, for the log. */
 export interface AcceptOptions {
   clock: Clock;
   logger: Logger;
   who: string;
 }
 
-/** Gives each connection to `serve` until the listener is closed. Retries after a failed accept. */
+/** Passes each connection to `serve` until the listener is closed. Retries after a failed accept. */
 export async function acceptAll(
   listener: Listener,
   { clock, logger, who }: AcceptOptions,
@@ -51,13 +51,16 @@ export async function acceptAll(
       const connection = await listener.accept();
       if (connection === null) return;
       serve(connection);
-      // Let existing connections run, however many new ones arrive.
+      // Yield, so that a flood of new connections cannot starve existing ones.
       await admitConnection(clock.turns);
     } catch (error) {
       if (failureLog.admit(clock.nowMs())) {
         const address = formatAddress(listener.address);
         const reason = (error as Error).message;
-        logger.log("warn", `can't accept ${who}, will try again`, { address, reason });
+        logger.log("warn", `failed to accept connections from ${who}; retrying`, {
+          address,
+          reason,
+        });
       }
       await sleep(clock, ACCEPT_BACKOFF_MS);
     }
@@ -65,8 +68,8 @@ export async function acceptAll(
 }
 
 /**
- * Connections that are not authenticated yet, or are still in their TLS handshake. When there are too many, the host
- * with the most of them loses its oldest one. So a flood from one host does not affect other hosts.
+ * A bounded set of connections that have not completed authentication or their TLS handshake. At the limit, it evicts
+ * the oldest connection of the host that has the most, so a flood from one host does not affect other hosts.
  */
 export class PendingConnections {
   readonly #countMax: number;
@@ -94,7 +97,7 @@ export class PendingConnections {
     this.#count++;
   }
 
-  /** Call this when the connection is no longer pending, or is closed. Calling it again does nothing. */
+  /** Removes a connection that is closed or no longer pending. Idempotent. */
   delete(connection: Connection): void {
     const host = networkOf(connection);
     const ofHost = this.#byHost.get(host);
@@ -127,12 +130,12 @@ export function hostOf({ remote }: Pick<Connection, "remote">): string {
 }
 
 /**
- * What a limit for each host counts as one: the host, or with IPv6 its network of 64 bits. ⛔ Whoever has one of those, and
- * each customer of a provider does, has as many addresses as he likes.
+ * Returns the key for per-host limits: the IPv4 address, or the /64 prefix of an IPv6 address. ⛔ Every ISP customer has
+ * a /64, and therefore a practically unlimited number of addresses.
  */
 export function networkOf(connection: Pick<Connection, "remote">): string {
   const host = hostOf(connection);
-  // `[::ffff:10.0.0.7]` is IPv4.
+  // `[::ffff:10.0.0.7]` is an IPv4-mapped address.
   if (!host.startsWith("[") || host.includes(".")) return host;
   const [begin = "", end] = host.slice(1, -1).split("::");
   const groups = begin === "" ? [] : begin.split(":");

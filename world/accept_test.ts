@@ -5,7 +5,7 @@ import { type Logger, silentLogger } from "./logger.ts";
 import type { Connection, Listener } from "./network.ts";
 import { SimClock } from "../tests/sim/world/mod.ts";
 
-/** Duration of a system call, milliseconds. */
+/** Duration of a system call, in milliseconds. */
 const CALL_MS = 0.01;
 
 class FakeConnection implements Connection {
@@ -41,13 +41,13 @@ Deno.test("acceptAll() retries when the process has no file descriptors, and log
   );
   await clock.runFor(1000);
   assert.ok(tries >= 2 && tries <= 20, `${tries} tries`);
-  assert.deepEqual(lines, ["can't accept clients, will try again"]);
+  assert.deepEqual(lines, ["failed to accept connections from clients; retrying"]);
   hasDescriptors = true;
   await clock.settle(accepting);
   assert.deepEqual(served, [client]);
 });
 
-Deno.test("acceptAll() logs once a minute that it lacks file descriptors, also if some clients get one", async () => {
+Deno.test("acceptAll() logs descriptor exhaustion once per minute, even if some accepts succeed", async () => {
   const clock = new SimClock();
   const lines: string[] = [];
   const logger: Logger = { ...silentLogger, log: (_level, message) => void lines.push(message) };
@@ -65,10 +65,10 @@ Deno.test("acceptAll() logs once a minute that it lacks file descriptors, also i
   const accepting = acceptAll(listener, { clock, logger, who: "clients" }, () => {});
   await clock.runFor(100_000);
   await accepting;
-  assert.deepEqual(lines, Array(2).fill("can't accept clients, will try again"));
+  assert.deepEqual(lines, Array(2).fill("failed to accept connections from clients; retrying"));
 });
 
-Deno.test("acceptAll() accepts many waiting clients in a few rounds, and lets others run between", async () => {
+Deno.test("acceptAll() accepts a large backlog in a few turns, and yields in between", async () => {
   const clients = 1500;
   const clock = new SimClock();
   let served = 0;
@@ -99,7 +99,7 @@ Deno.test("PendingConnections closes the oldest connection of the host that has 
   assert.equal(pending.closeOne(), false);
 });
 
-Deno.test("networkOf() returns the network of an IPv6 address, and other hosts whole", () => {
+Deno.test("networkOf() returns the /64 prefix of an IPv6 address, and other hosts unchanged", () => {
   const hosts = [
     ["10.0.0.7", "10.0.0.7"],
     ["db1.example", "db1.example"],

@@ -1,9 +1,9 @@
 /**
- * Assertions that are always on. They are for what can't happen unless the program is wrong, never for input.
+ * Assertions, which are always enabled. Use them to detect bugs, never to validate input.
  *
- * | function | checks | a failure |
+ * | function | checks | effect of a failure |
  * | -------- | ------ | --------- |
- * | `assert` | an invariant of storage, Raft, metadata or replication | stops the node, whoever catches the error |
+ * | `assert` | an invariant of storage, Raft, metadata or replication | stops the node, even if the error is caught |
  * | `assertLocal`, `unreachable` | the values of one call, or the state of one connection | fails the caller |
  *
  * @module
@@ -12,16 +12,16 @@
 /** The type of the global event that a failed {@link assert} dispatches. */
 const BROKEN_INVARIANT = "walrus:broken-invariant";
 
-/** The program has a bug. */
+/** A failed assertion, which indicates a bug. */
 export class AssertionError extends Error {
   override readonly name = "AssertionError";
 }
 
 /**
- * Throws {@link AssertionError} unless `condition` holds. `message` says which invariant broke.
+ * Throws {@link AssertionError} unless `condition` holds. `message` states the invariant.
  *
- * ⛔ It calls the listeners of {@link onBrokenInvariant} first. Request handlers, retry loops and background jobs catch
- * errors, and the node must not continue with a broken log because one of them did.
+ * ⛔ It first calls the listeners of {@link onBrokenInvariant}. Request handlers, retry loops and background jobs catch
+ * errors, and that must not let the node continue with a corrupt log.
  */
 export function assert(condition: unknown, message: string): asserts condition {
   if (!condition) throw brokenInvariant(message);
@@ -35,10 +35,10 @@ function brokenInvariant(message: string): AssertionError {
 }
 
 /**
- * Calls `listener` whenever an {@link assert} fails in this thread, before the error is thrown. The owner of the process
- * uses it: `walrus serve` exits, and a simulation fails its run.
+ * Calls `listener` whenever an {@link assert} fails in this thread, before the error is thrown. `walrus serve` uses it
+ * to exit, and a simulation to fail its run.
  *
- * @returns the function that removes the listener.
+ * @returns a function that removes the listener.
  */
 export function onBrokenInvariant(listener: (error: AssertionError) => void): () => void {
   const onEvent = (event: Event) => listener((event as CustomEvent<AssertionError>).detail);
@@ -47,8 +47,8 @@ export function onBrokenInvariant(listener: (error: AssertionError) => void): ()
 }
 
 /**
- * Throws {@link AssertionError} unless `condition` holds, and does nothing else. Use it where a failure leaves no shared
- * state damaged, as in codecs and sessions. Inside a request, it ends that request and is logged as a bug.
+ * Throws {@link AssertionError} unless `condition` holds, without stopping the node. Use it where a failure cannot
+ * corrupt shared state, as in codecs and sessions. Within a request, it fails that request and is logged as a bug.
  */
 export function assertLocal(condition: unknown, message: string): asserts condition {
   if (!condition) throw new AssertionError(`Invariant broken: ${message}`);

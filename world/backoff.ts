@@ -6,11 +6,11 @@
 
 import type { Random } from "./random.ts";
 
-/** A delay is shorter than its ceiling by up to this share. So those that have failed together don't retry together. */
+/** Maximum fraction by which a delay is randomly shortened, so that callers that failed together spread out. */
 const JITTER = 0.25;
 
 /**
- * A retry policy. It has no state: the caller counts its consecutive failures, so a success allocates nothing.
+ * A stateless retry policy. The caller counts its consecutive failures, so a success allocates nothing.
  *
  * @example
  * ```ts
@@ -29,14 +29,14 @@ export class Backoff {
     this.maxMs = maxMs;
   }
 
-  /** The delay after this number of consecutive failures, 1 or more. */
+  /** Returns the delay after `failures` consecutive failures (at least 1). */
   delayMs(failures: number, random: Pick<Random, "nextU32">): number {
     return this.ceilingMs(failures) * (1 - JITTER * random.nextU32() / 2 ** 32);
   }
 
   /** The delay without jitter: `minMs` after the first failure, doubled after each further one, and at most `maxMs`. */
   ceilingMs(failures: number): number {
-    // Without a bound the factor becomes Infinity, and its product with 0 is NaN.
+    // Cap the exponent. Otherwise the factor overflows to Infinity, and Infinity times 0 is NaN.
     return Math.min(this.minMs * 2 ** Math.min(failures - 1, 64), this.maxMs);
   }
 }

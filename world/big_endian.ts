@@ -1,6 +1,6 @@
 /**
- * Signed numbers, big-endian, as Kafka has them. They are read and written byte by byte: a `DataView` for each message would
- * cost more. The `put…` functions assert that the value fits.
+ * Signed big-endian integers, as in Kafka's protocol. They are read and written byte by byte, which is cheaper than
+ * creating a `DataView` per message. The `put…` functions assert that the value fits.
  *
  * @module
  */
@@ -19,7 +19,7 @@ export function getInt32(bytes: Uint8Array, at: number): number {
   return bytes[at]! << 24 | bytes[at + 1]! << 16 | bytes[at + 2]! << 8 | bytes[at + 3]!;
 }
 
-/** Rounded if it is beyond 2^53. */
+/** Values beyond ±2^53 are rounded. */
 export function getInt64(bytes: Uint8Array, at: number): number {
   return joinHalves(getInt32(bytes, at + 4) >>> 0, getInt32(bytes, at));
 }
@@ -36,7 +36,7 @@ export function putInt32(bytes: Uint8Array, at: number, value: number): void {
   bytes[at + 3] = value;
 }
 
-/** A whole number. 2^63 is written as 2^63 − 1, which {@link getInt64} rounds to it. */
+/** Writes an integer. 2^63 is written as 2^63 − 1, which {@link getInt64} rounds back to 2^63. */
 export function putInt64(bytes: Uint8Array, at: number, value: number): void {
   const isOver = asInt64(value) === TWO_63;
   putInt32(bytes, at, isOver ? INT32_MAX : Math.floor(value / TWO_32));

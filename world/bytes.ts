@@ -1,6 +1,6 @@
 /**
- * Encodes and decodes fields, little-endian: a writer whose buffer grows, and a reader that checks bounds. Everything
- * on disk and between nodes consists of these fields. Each format has its own table.
+ * Little-endian encoding primitives: a writer with a growable buffer, and a reader with bounds checks. All on-disk and
+ * inter-node formats consist of these fields. Each format documents its own layout.
  *
  * | field | bytes |
  * | ----- | ----- |
@@ -9,9 +9,9 @@
  * | u32 | 4 |
  * | u64 | 8: low word, high word; a number of at most 2^53 − 1 |
  * | uuid | 16 |
- * | bytes | 4 length, then the bytes |
- * | string | as bytes, UTF-8 |
- * | raw | the bytes; the reader knows their length |
+ * | bytes | a u32 length, then the bytes |
+ * | string | UTF-8, encoded as `bytes` |
+ * | raw | the bytes, without a length prefix |
  *
  * @module
  */
@@ -22,37 +22,37 @@ import { assertLocal } from "./assert.ts";
 const TWO_32 = 2 ** 32;
 /** The high half of `Number.MAX_SAFE_INTEGER`. */
 const HIGH_MAX = 2 ** 21 - 1;
-/** The most that one UTF-16 unit takes in UTF-8. */
+/** Maximum number of UTF-8 bytes per UTF-16 code unit. */
 const UTF8_BYTES_MAX = 3;
 const UUID_BYTES = 16;
 const UUID_PATTERN = /^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$/;
-/** The decoder's replacement for bytes that are not UTF-8. */
+/** The character that the decoder substitutes for invalid UTF-8. */
 const REPLACEMENT = "\ufffd";
-/** Shared, since they keep no state between calls. Creating one costs more than encoding most texts. */
+/** Shared, because they are stateless. Creating one costs more than encoding a typical string. */
 const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder("utf-8", { ignoreBOM: true });
 
 /** Default limit for a string's length. */
 const STRING_BYTES_MAX = 64 * 1024;
-/** Longer texts are decoded by the runtime, which takes about as long as 20 characters here. */
+/** Longer strings use the native decoder, whose call overhead equals about 20 characters of the inline loop. */
 const SHORT_TEXT_BYTES = 24;
-/** The first buffer of a writer. Most messages are shorter. */
+/** Initial capacity of a writer, which suffices for most messages. */
 const WRITER_BYTES = 128;
 
 /**
- * Memory for short arrays. The runtime needs more than a microsecond to allocate an array, and so does the garbage
- * collector to free it, however short it is. A view of memory that exists takes a fifth of that.
+ * A slab allocator for small arrays. Allocating an array and collecting it each take over a microsecond, regardless of
+ * its size. Creating a view of an existing buffer takes a fifth of that.
  *
- * No byte is given out twice, so this is no state that anybody could notice.
+ * No byte is allocated twice, so callers cannot observe the shared state.
  */
 class ShortArrays {
-  /** An array that is kept keeps this much, so it is little. */
+  /** Slab size. It is small because each live array pins its entire slab. */
   static readonly BLOCK_BYTES = 2048;
   static readonly SHORT_BYTES = 256;
   #block = new ArrayBuffer(0);
   #at = 0;
 
-  /** A new array of zeros. */
+  /** Allocates a zeroed array. */
   take(lengthBytes: number): Uint8Array {
     if (lengthBytes > ShortArrays.SHORT_BYTES) return new Uint8Array(lengthBytes);
     if (this.#at + lengthBytes > this.#block.byteLength) {
@@ -67,14 +67,14 @@ class ShortArrays {
 
 const ARRAYS: Readonly<ShortArrays> = new ShortArrays();
 
-/** A copy of bytes that are probably few, and won't be kept for long. Its buffer may have other bytes besides. */
+/** Copies bytes that are usually small and short-lived. The copy may share its buffer with other arrays. */
 export function copyShort(bytes: Uint8Array): Uint8Array {
   const copy = ARRAYS.take(bytes.length);
   copy.set(bytes);
   return copy;
 }
 
-/** Bytes from outside (a disk, another node) are not valid. The message says why. */
+/** Bytes from a disk or another node are malformed. */
 export class MalformedError extends Error {
   override readonly name = "MalformedError";
 }
@@ -86,29 +86,29 @@ export function putU64(view: DataView, at: number, value: number): void {
 }
 
 /**
- * The number with these halves of 32 bits. A product with 2^32 is a double even if it is 0, and V8 keeps a double in 16
- * bytes of its own. So small numbers are returned as they are: thousands of logs and segments keep several each.
+ * Combines two 32-bit halves. A product with 2^32 is a double even if it is 0, and V8 boxes a double in 16 bytes. Small
+ * values are therefore returned unchanged, because thousands of logs and segments each store several.
  */
 export function joinHalves(low: number, high: number): number {
   return high === 0 ? low : low + high * TWO_32;
 }
 
-/** Reads what {@link putU64} wrote. Other bytes may give a number above 2^53. */
+/** Reads a value written by {@link putU64}. Arbitrary bytes may yield a number above 2^53. */
 export function getU64(view: DataView, at: number): number {
   return joinHalves(view.getUint32(at, true), view.getUint32(at + 4, true));
 }
 
-/** Reads what {@link putU64} wrote, as a signed number. Other bytes may give one beyond ±2^53. */
+/** Reads a signed value written by {@link putU64}. Arbitrary bytes may yield a number beyond ±2^53. */
 export function getI64(view: DataView, at: number): number {
   return joinHalves(view.getUint32(at, true), view.getInt32(at + 4, true));
 }
 
-/** Reads 4 bytes. A `DataView` for each array would cost more than this. */
+/** Reads a u32. This is cheaper than creating a `DataView` per array. */
 export function getU32(bytes: Uint8Array, at: number): number {
   return (bytes[at]! | bytes[at + 1]! << 8 | bytes[at + 2]! << 16 | bytes[at + 3]! << 24) >>> 0;
 }
 
-/** Writes 4 bytes. @throws {AssertionError} if the value doesn't fit. */
+/** Writes a u32. @throws {AssertionError} if the value does not fit. */
 export function putU32(bytes: Uint8Array, at: number, value: number): void {
   bytes[at] = asU32(value);
   bytes[at + 1] = value >>> 8;
@@ -116,16 +116,16 @@ export function putU32(bytes: Uint8Array, at: number, value: number): void {
   bytes[at + 3] = value >>> 24;
 }
 
-/** Writes the 16 bytes of a UUID in its textual form, lower case. */
+/** Writes a lowercase UUID string as 16 bytes. */
 export function putUuid(bytes: Uint8Array, at: number, value: string): void {
-  assertLocal(UUID_PATTERN.test(value), `"${value}" is a UUID in lower case`);
+  assertLocal(UUID_PATTERN.test(value), `"${value}" is a lowercase UUID`);
   const digits = value.replaceAll("-", "");
   for (let i = 0; i < UUID_BYTES; i++) {
     bytes[at + i] = Number.parseInt(digits.slice(2 * i, 2 * i + 2), 16);
   }
 }
 
-/** Appends fields to a buffer that grows. Reusable after `clear`. Calls can be chained. */
+/** Appends fields to a growable buffer. Reusable after `clear`. Calls can be chained. */
 export class ByteWriter {
   #bytes: Uint8Array;
   #length = 0;
@@ -154,14 +154,14 @@ export class ByteWriter {
   }
 
   /** Truncates the written bytes to `lengthBytes`. */
-  cut(lengthBytes: number): void {
-    assertLocal(lengthBytes <= this.#length, "cut() doesn't make it longer");
+  truncate(lengthBytes: number): void {
+    assertLocal(lengthBytes <= this.#length, "truncation does not increase the length");
     this.#length = lengthBytes;
   }
 
   u8(value: number): this {
     asU8(value);
-    const at = this.#take(1); // first: it may replace the buffer
+    const at = this.#take(1); // a separate statement, because it may replace the buffer
     this.#bytes[at] = value;
     return this;
   }
@@ -192,7 +192,7 @@ export class ByteWriter {
     return this;
   }
 
-  /** A UUID in its textual form, lower case. */
+  /** Writes a lowercase UUID string as 16 bytes. */
   uuid(value: string): this {
     const at = this.#take(UUID_BYTES);
     putUuid(this.#bytes, at, value);
@@ -218,7 +218,7 @@ export class ByteWriter {
   }
 
   /**
-   * Most texts are short ASCII names, and a call to the encoder is slow for those. Returns the number of bytes written.
+   * Encodes a string, with a fast path for ASCII, because most are short names. Returns the number of bytes written.
    */
   #putText(text: string, at: number): number {
     for (let index = 0; index < text.length; index++) {
@@ -229,7 +229,7 @@ export class ByteWriter {
     return text.length;
   }
 
-  /** Makes room for `count` bytes and returns where they start. May replace the buffer. */
+  /** Reserves `count` bytes and returns their position. May replace the buffer. */
   #take(count: number): number {
     const at = this.#length;
     if (at + count > this.#bytes.length) {
@@ -242,17 +242,17 @@ export class ByteWriter {
   }
 }
 
-/** Reads what {@link ByteWriter} wrote. Every method throws {@link MalformedError} if bytes are missing. */
+/** Reads fields written by {@link ByteWriter}. Every method throws {@link MalformedError} on truncated input. */
 export class ByteReader {
   protected source: Uint8Array;
-  /** Where the next byte is. */
+  /** Position of the next byte. */
   protected place = 0;
 
   constructor(bytes: Uint8Array) {
     this.source = bytes;
   }
 
-  /** Bytes not read yet. */
+  /** Number of unread bytes. */
   get remainingBytes(): number {
     return this.source.length - this.place;
   }
@@ -264,7 +264,7 @@ export class ByteReader {
   bool(): boolean {
     const value = this.u8();
     if (value > 1) {
-      throw new MalformedError(`Byte ${this.place - 1} is ${value}, not a truth value.`);
+      throw new MalformedError(`Invalid boolean ${value} at byte ${this.place - 1}.`);
     }
     return value === 1;
   }
@@ -282,7 +282,7 @@ export class ByteReader {
     const at = this.take(8);
     const high = getU32(this.source, at + 4);
     if (high > HIGH_MAX) {
-      throw new MalformedError(`The number at byte ${at} is above 2^53 − 1.`);
+      throw new MalformedError(`The number at byte ${at} exceeds 2^53 − 1.`);
     }
     return joinHalves(getU32(this.source, at), high);
   }
@@ -297,12 +297,12 @@ export class ByteReader {
     return text;
   }
 
-  /** A view of the reader's buffer. Copy it if you keep it longer than the buffer. */
+  /** Returns a view of the reader's buffer. Copy it if it must outlive the buffer. */
   bytes(maxBytes = Number.MAX_SAFE_INTEGER): Uint8Array {
     const length = this.u32();
     if (length > maxBytes) {
       throw new MalformedError(
-        `${length} bytes at byte ${this.place}, but at most ${maxBytes} are allowed.`,
+        `The length ${length} at byte ${this.place} exceeds the limit of ${maxBytes}.`,
       );
     }
     return this.raw(length);
@@ -313,14 +313,14 @@ export class ByteReader {
     if (short !== null) return short;
     const bytes = this.bytes(maxBytes);
     const text = DECODER.decode(bytes);
-    // A decoder that throws on bad bytes is three times slower, so it checks only texts that contain the replacement.
+    // Strict decoding is three times slower, so validate only strings that contain the replacement character.
     if (text.includes(REPLACEMENT) && !isUtf8(bytes)) {
-      throw new MalformedError(`The text before byte ${this.place} is not UTF-8.`);
+      throw new MalformedError(`The string before byte ${this.place} is not valid UTF-8.`);
     }
     return text;
   }
 
-  /** The text at the present place, if it is a short ASCII name, as most are. `null`: it isn't, or something is wrong. */
+  /** Fast path for a short ASCII string. Returns `null` for any other input, including invalid input. */
   #shortAscii(maxBytes: number): string | null {
     const bytes = this.source;
     const start = this.place + 4;
@@ -338,7 +338,7 @@ export class ByteReader {
     return text;
   }
 
-  /** A view of exactly `count` bytes, which have no length field before them. */
+  /** Returns a view of exactly `count` bytes that have no length prefix. */
   raw(count: number): Uint8Array {
     const at = this.take(count);
     return this.source.subarray(at, at + count);
@@ -352,16 +352,16 @@ export class ByteReader {
   /** Checks that no bytes are left. */
   end(): void {
     if (this.remainingBytes > 0) {
-      throw new MalformedError(`${this.remainingBytes} bytes too many after byte ${this.place}.`);
+      throw new MalformedError(`${this.remainingBytes} trailing bytes after byte ${this.place}.`);
     }
   }
 
-  /** Passes `count` bytes, and returns where they begin. */
+  /** Advances by `count` bytes, and returns their start position. */
   protected take(count: number): number {
     const at = this.place;
     if (count > this.source.length - at) {
       throw new MalformedError(
-        `Too short: ${count} bytes expected at byte ${at} of ${this.source.length}.`,
+        `Truncated input: expected ${count} bytes at byte ${at} of ${this.source.length}.`,
       );
     }
     this.place = at + count;
@@ -378,7 +378,7 @@ function isUtf8(bytes: Uint8Array): boolean {
   }
 }
 
-/** Copies of all parts, which share one new buffer. */
+/** Copies all parts into one new buffer, and returns a view of each. */
 export function copyToSharedBuffer(parts: readonly Uint8Array[]): Uint8Array[] {
   const whole = concatBytes(parts);
   let at = 0;
@@ -396,7 +396,7 @@ export function concatBytes(parts: readonly Uint8Array[]): Uint8Array {
   return whole;
 }
 
-/** As {@link concatBytes}, but a single part is returned as it is. */
+/** Like {@link concatBytes}, but returns a single part without copying it. */
 export function joinBytes(parts: readonly Uint8Array[]): Uint8Array {
   return parts.length === 1 ? parts[0]! : concatBytes(parts);
 }

@@ -39,23 +39,23 @@ Deno.test("ByteReader throws only MalformedError on random bytes, and never read
   }));
 });
 
-Deno.test("ByteReader says what is wrong", () => {
+Deno.test("ByteReader's errors describe the malformed input", () => {
   assert.throws(
     () => new ByteReader(new Uint8Array(3)).u32(),
-    /Too short: 4 bytes expected at byte 0/,
+    /Truncated input: expected 4 bytes at byte 0/,
   );
-  assert.throws(() => new ByteReader(Uint8Array.of(2)).bool(), /is 2, not a truth value/);
+  assert.throws(() => new ByteReader(Uint8Array.of(2)).bool(), /Invalid boolean 2/);
   assert.throws(
     () => new ByteReader(Uint8Array.of(2, 0, 0, 0, 0xc3, 0x28)).string(),
-    /not UTF-8/,
+    /not valid UTF-8/,
   );
-  assert.throws(() => new ByteReader(Uint8Array.of(9, 0, 0, 0)).bytes(8), /9 bytes .* at most 8/);
-  assert.throws(() => new ByteReader(Uint8Array.of(1)).end(), /1 bytes too many/);
+  assert.throws(() => new ByteReader(Uint8Array.of(9, 0, 0, 0)).bytes(8), /length 9 .* limit of 8/);
+  assert.throws(() => new ByteReader(Uint8Array.of(1)).end(), /1 trailing bytes/);
   const large = new Uint8Array(8).fill(0xff);
-  assert.throws(() => new ByteReader(large).u64(), /above 2\^53/);
+  assert.throws(() => new ByteReader(large).u64(), /exceeds 2\^53/);
 });
 
-Deno.test("ByteWriter refuses values that don't fit", () => {
+Deno.test("ByteWriter rejects values that are out of range", () => {
   assert.throws(() => new ByteWriter().u8(256));
   assert.throws(() => new ByteWriter().u16(2 ** 16));
   assert.throws(() => new ByteWriter().u32(2 ** 32));
@@ -65,11 +65,11 @@ Deno.test("ByteWriter refuses values that don't fit", () => {
   assert.throws(() => new ByteWriter().uuid("no"));
 });
 
-Deno.test("ByteWriter.cut() and clear() drop written bytes, and ByteReader keeps a byte order mark", () => {
+Deno.test("ByteWriter.truncate() and clear() drop written bytes, and ByteReader preserves a byte order mark", () => {
   const writer = new ByteWriter(1).u8(1).string("\ufeffname \ufffd").u8(2);
   const { lengthBytes } = writer;
   writer.u32(3);
-  writer.cut(lengthBytes);
+  writer.truncate(lengthBytes);
   const reader = new ByteReader(writer.copy());
   assert.deepEqual([reader.u8(), reader.string(), reader.rest()], [
     1,

@@ -1,5 +1,5 @@
 /**
- * Time as an argument, so that a simulation can control it.
+ * The injectable clock, which lets a simulation control time.
  *
  * @module
  */
@@ -9,13 +9,13 @@ import type { Scheduler } from "./scheduler.ts";
 
 /** The only source of time in Walrus. Implementations: `RealClock` and `SimClock`. */
 export interface Clock extends EventLoop {
-  /** Milliseconds since 1970, for logs, display and the age of entries. It may jump, so no order may depend on it. */
+  /** Unix time in milliseconds, for logs, display and message age. It may jump, so never use it for ordering. */
   wallMs(): number;
-  /** The scheduler of this event loop. All work that can be long takes its turns from it. */
+  /** The scheduler of this event loop. All potentially long-running work yields through it. */
   readonly turns: Scheduler;
 }
 
-/** Resolves after the I/O events that are already waiting: others get their turn. Long work uses `clock.turns` instead. */
+/** Yields to the I/O events that are already pending. Long-running work uses `clock.turns` instead. */
 export function nextTurn(clock: Pick<Clock, "soon">): Promise<void> {
   return new Promise((resolve) => clock.soon(resolve));
 }

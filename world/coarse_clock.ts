@@ -1,5 +1,5 @@
 /**
- * A clock for those who ask for the time once per message.
+ * A cached clock for hot paths that read the time once per message.
  *
  * @module
  */
@@ -9,13 +9,13 @@ import type { Scheduler } from "./scheduler.ts";
 import type { Clock } from "./clock.ts";
 
 /**
- * Reads the clock once for all that happens without a pause. A commit may answer thousands of appends at once: reading
- * the clock for each would take longer than most of what is done for them.
+ * Caches the monotonic time until the next microtask. One commit can complete thousands of appends, and reading the
+ * clock for each would cost more than most of their other processing.
  */
 export class CoarseClock implements Clock {
   readonly #clock: Clock;
   #nowMs = 0;
-  /** Until the next microtask. */
+  /** Whether `#nowMs` is valid. A microtask resets it. */
   #isRead = false;
 
   constructor(clock: Clock) {

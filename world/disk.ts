@@ -1,7 +1,7 @@
 /**
- * One directory of files, as an argument. Its main calls take whole batches: a commit is a list of writes and the files
- * to sync after them, and a read is a list of ranges. The real implementations are in `storage/disk/` (io_uring through
- * the shim, and plain file calls), the simulated one is in `tests/sim/world/`.
+ * The injectable disk: one directory of files. Its main calls are batched. A commit is a list of writes and the files
+ * to sync afterwards, and a read is a list of ranges. The real implementations are in `storage/disk/` (io_uring through
+ * the native shim, and plain file I/O). The simulated one is in `tests/sim/world/`.
  *
  * @module
  */
@@ -13,14 +13,14 @@
  */
 export const DIRECT_BLOCK_BYTES = 4096;
 
-/** An open file. Only the disk that opened it knows what the numbers mean. */
+/** An open file. It is valid only for the disk that opened it. */
 export interface DiskFile {
   readonly name: string;
-  /** A small number, unique among the files that the disk is using. It may change between calls. */
+  /** A small integer that is unique among the disk's active files. It may change between calls. */
   readonly handle: number;
-  /** Its length: what `open` found, or what the last `allocate` left, also a failed one. */
+  /** The file length after `open` or the last `allocate`, even a failed one. */
   sizeBytes: number;
-  /** `open` found fewer allocated bytes than the file's length: it may have holes. */
+  /** Whether `open` found fewer allocated bytes than the file length, so that the file may have holes. */
   readonly isSparse?: boolean;
 }
 
@@ -32,7 +32,7 @@ export interface DiskRange {
 }
 
 /**
- * Writes `length` bytes of `buffer`, from `bufferOffset`, at `fileOffset`. Don't change the buffer until it is done.
+ * Writes `length` bytes of `buffer`, from `bufferOffset`, at `fileOffset`. Do not modify the buffer until it completes.
  */
 export interface DiskWrite {
   file: DiskFile;
@@ -40,7 +40,7 @@ export interface DiskWrite {
   buffer: Uint8Array;
   bufferOffset: number;
   length: number;
-  /** The range will soon be read or partly written again, so the write should not bypass the page cache. */
+  /** Whether to write through the page cache, because the range will soon be read or partially rewritten. */
   throughCache?: boolean;
 }
 
@@ -55,56 +55,56 @@ export interface DiskRead {
   got: number;
 }
 
-/** What {@link Disk.open} does if the file is missing, or exists already. */
+/** Options of {@link Disk.open}. */
 export interface OpenOptions {
   create: boolean;
   /** With `create`: fail if the file exists, and leave it unchanged. */
   mustBeNew?: boolean;
 }
 
-/** What {@link Disk.openIdle} reads, and who gets it. */
+/** Options of {@link Disk.openIdle}. */
 export interface IdleOpenOptions {
   tailBytes: number;
-  /** Called for each file, in order. `tail` is `null` if the device has lost it. ⚠ It is valid until the call returns. */
+  /** Called for each file, in order. `tail` is `null` if it is unreadable. ⚠ It is valid only during the call. */
   onFile(file: DiskFile, tail: Uint8Array | null): void;
 }
 
 /**
- * The only access to durable storage.
+ * The only interface to durable storage.
  *
- * ⛔ After a failed sync (`op: "sync"`) nothing is known to be on disk, and the system forgets that: the next sync
- * succeeds. So from then on every call that changes anything fails with the same error. Reads still work.
+ * ⛔ After a failed sync (`op: "sync"`), the state on disk is unknown, and the kernel clears the error, so the next sync
+ * succeeds. All later modifying calls therefore fail with the original error. Reads still work.
  */
 export interface Disk {
-  /** Shown in the log at the start, in `METRICS` and by benchmarks. */
+  /** Reported in the startup log, in `METRICS` and by benchmarks. */
   readonly backend: "io_uring" | "file" | "simulated";
-  /** Why this backend was chosen, in one clause. */
+  /** The reason for choosing this backend, as one clause. */
   readonly reason: string;
-  /** Resolves when an open file was deleted, moved or replaced. Nothing written to it can be found again after that. */
+  /** Resolves if an open file is deleted, moved or replaced. Data written to it is then unrecoverable. */
   readonly lost: Promise<DiskError>;
-  /** Zeroed memory that suits direct writes (see {@link DIRECT_BLOCK_BYTES}). It is garbage-collected as usual. */
+  /** Allocates zeroed, garbage-collected memory that is aligned for direct I/O (see {@link DIRECT_BLOCK_BYTES}). */
   newBuffer(lengthBytes: number): Uint8Array;
-  /** Like `buffer.set(source, at)` for such memory, if this disk has a faster way. They must not overlap. */
+  /** An optional, faster `buffer.set(source, at)` for such memory. The ranges must not overlap. */
   copyToBuffer?(buffer: Uint8Array, at: number, source: Uint8Array): void;
   /** Names and sizes of all files in the directory. */
   list(): Promise<{ name: string; sizeBytes: number }[]>;
   /**
    * Opens for reading and writing.
    *
-   * @throws {DiskError} `NotFound` if it is missing and `create` is false; `Exists` if it `mustBeNew` and is not.
+   * @throws {DiskError} `NotFound` if it is missing and `create` is false; `Exists` if `mustBeNew` is violated.
    */
   open(name: string, options: OpenOptions): Promise<DiskFile>;
   /**
-   * Opens thousands of existing files, and reads the last bytes of each, if this disk has a faster way than `open` and
-   * `read`. The files take no descriptor until they are used. @throws {DiskError}
+   * An optional, faster way than `open` and `read` to open thousands of existing files and read their last bytes. The
+   * files use no descriptor until they are accessed. @throws {DiskError}
    */
   openIdle?(names: readonly string[], options: IdleOpenOptions): Promise<void>;
   /**
    * Sets the file's length to `sizeBytes` and reserves its blocks. New bytes read as zeroes. A smaller size truncates
-   * the file. When it resolves, length and directory entry are durable, and so is `tail`, with which the file ends then.
+   * the file. `tail` is written at the new end. On success, the length, the directory entry and `tail` are durable.
    *
-   * ⛔ If it fails, `file.sizeBytes` is the real length: mostly the former one, but a file that was truncated stays short,
-   * and the rollback of a growth can fail, too. The tail is undefined then. A retry with any size is correct.
+   * ⛔ On failure, `file.sizeBytes` is the actual length. That is usually the old one, but a truncation is not undone,
+   * and rolling back an extension can also fail. The tail is then undefined. A retry with any size is safe.
    *
    * @throws {DiskError} `NoSpace`.
    */
@@ -113,48 +113,48 @@ export interface Disk {
    * Returns the blocks of a range to the file system. The range reads as zeroes afterwards, durably after the next sync.
    * ⛔ No write to the range may be in flight.
    *
-   * @returns false if the platform or the file system can't do it. Any part of the range may be a hole then.
+   * @returns false if the platform or file system does not support it. Any part of the range may then be a hole.
    */
   punchHole(range: DiskRange): Promise<boolean>;
   /**
-   * Reserves the blocks of a range again, so that writes to it find room. The range must hold nothing that is needed.
+   * Reallocates the blocks of a range, so that writes to it cannot run out of space. The range must hold no live data.
    *
    * @throws {DiskError} `NoSpace`.
    */
   fillHole(range: DiskRange): Promise<void>;
   closeFile(file: DiskFile): Promise<void>;
-  /** Deletes a closed file, durably. Does nothing if it doesn't exist. If it fails, the file may be gone: retry. */
+  /** Durably deletes a closed file, if it exists. After a failure the file may or may not exist, so retry. */
   remove(name: string): Promise<void>;
   /**
-   * Does all `writes` completely, then one fdatasync for each of `syncs`, then resolves. Only one commit may be in
-   * flight. If it rejects, any part of it may have reached the disk.
+   * Completes all `writes`, then runs one fdatasync for each of `syncs`. Only one commit may be in flight. After a
+   * failure, any part of it may have reached the disk.
    *
-   * @throws {DiskError} `op: "write"`: no file was synced, and the store may continue. `op: "sync"`: final.
+   * @throws {DiskError} `op: "write"`: no file was synced, and the store may continue. `op: "sync"`: fatal.
    */
   commit(writes: readonly DiskWrite[], syncs: readonly DiskFile[]): Promise<void>;
   /**
-   * Does all `writes` completely, beside a commit. They are durable after a sync that begins when this is done. Only one
-   * call may be in flight, and its ranges must not overlap with those of a commit. If it rejects, any part of it may
-   * have reached the disk.
+   * Completes all `writes`, concurrently with commits. They are durable after any sync that starts after they complete.
+   * Only one call may be in flight, and its ranges must not overlap those of a commit. After a failure, any part of it
+   * may have reached the disk.
    *
    * @throws {DiskError} `op: "write"`.
    */
   write(writes: readonly DiskWrite[]): Promise<void>;
   /**
-   * Syncs files one after the other, beside commits and reads. Covers all writes that were done when it was called.
+   * Syncs files sequentially, concurrently with commits and reads. Covers all writes that completed before the call.
    *
-   * @throws {DiskError} `op: "sync"`: final.
+   * @throws {DiskError} `op: "sync"`: fatal.
    */
   sync(files: readonly DiskFile[]): Promise<void>;
   /**
-   * Syncs files and forgets what the system has of them in memory. Afterwards reads show what is on disk. Call it after an
-   * unclean stop, and before writing: where the last process has lost a write, the page cache may still have its bytes,
-   * and may lose later ones at the same place, too, although their sync succeeds.
+   * Syncs files and drops them from the page cache, so that later reads return what is on disk. Call it after an
+   * unclean shutdown, before writing. If a write of the previous process failed, the page cache may still hold its
+   * bytes, and later writes to the same range may be lost even though their sync succeeds.
    *
-   * @throws {DiskError} `op: "sync"`: final.
+   * @throws {DiskError} `op: "sync"`: fatal.
    */
   reload(files: readonly DiskFile[]): Promise<void>;
-  /** Does all `reads` and sets `got` in each. Any number of calls may be in flight. */
+  /** Performs all `reads` and sets `got` in each. Any number of calls may be in flight. */
   read(reads: readonly DiskRead[]): Promise<void>;
   /** The content of a small file, or `null` if it doesn't exist. */
   readSmall(name: string): Promise<Uint8Array | null>;
@@ -164,8 +164,7 @@ export interface Disk {
 }
 
 /**
- * The part of a {@link Disk} that changes nothing. Whoever gets only this can't damage what it looks at, whatever it takes
- * it for.
+ * The read-only subset of {@link Disk}. Code that has only this cannot corrupt files, even if it misinterprets them.
  */
 export interface ReadableDisk
   extends Pick<Disk, "list" | "closeFile" | "openIdle" | "read" | "readSmall"> {
@@ -173,9 +172,9 @@ export interface ReadableDisk
   open(name: string, options: { create: false }): Promise<DiskFile>;
 }
 
-/** A failed disk operation. `code` decides what the store does (storage/mod.ts has the list). */
+/** A failed disk operation. `code` determines how the log store reacts (see storage/mod.ts). */
 export class DiskError extends Error {
-  /** The class's name, which stays the same in a bundle. */
+  /** The class name, as a literal so that it survives bundling. */
   override readonly name = "DiskError";
   /** `message` names the operation and its failure. */
   constructor(

@@ -16,6 +16,6 @@ export interface EventLoop {
   nowMs(): number;
   /** Runs `task` once, `delayMs` from now. */
   after(delayMs: number, task: () => void): Timer;
-  /** Runs `task` once, after the I/O events that are already waiting. Cheaper than a timer. */
+  /** Runs `task` once, after the I/O events that are already pending. Cheaper than a timer. */
   soon(task: () => void): void;
 }

@@ -1,13 +1,13 @@
 /**
- * JSON whose numbers stay as they were written. `JSON.parse` rounds ids of 64 bits and long amounts, and forgets how many
- * decimals a price has.
+ * JSON parsing that preserves numbers exactly. `JSON.parse` rounds 64-bit ids and high-precision amounts, and drops
+ * trailing zeros.
  *
  * @module
  */
 
 /**
- * A number that JavaScript would write in another way, such as `1.10`, `1e400` or an id of 64 bits. Other texts are parsed
- * without a function for each value, which takes several times as long.
+ * Matches a number that would not round-trip, such as `1.10`, `1e400` or a 64-bit id. Input without one is parsed
+ * without a reviver, which is several times faster.
  */
 const ODD_NUMBER =
   /(?:^|[:,[\s])-?(?:\d[\d.]{15,}|\d+\.\d*0|[\d.]+[eE][+-]?\d+|(?<=-)0)(?=[\s,\]}]|$)/;
@@ -15,7 +15,7 @@ const NUMBER = /^(-?)(\d+)(?:\.(\d+))?(?:[eE]([+-]?\d+))?$/;
 
 type Reviver = (name: string, value: unknown) => unknown;
 
-/** A number in JSON, as it was written. It has no fields, and is a number again when it's written. */
+/** A JSON number in its original notation. It has no public fields, and serializes as a number. */
 export class ExactNumber {
   readonly #text: string;
 
@@ -33,8 +33,8 @@ export class ExactNumber {
 }
 
 /**
- * Parses JSON. Numbers that would change become an {@link ExactNumber}, except in old browsers. `JSON.stringify` writes them
- * as they were.
+ * Parses JSON. Numbers that would not round-trip become an {@link ExactNumber}, except in old browsers.
+ * `JSON.stringify` restores their original notation.
  *
  * @throws {SyntaxError}
  */
@@ -47,16 +47,16 @@ export function parseExactJson(text: string): unknown {
   return JSON.parse(text, exactly as Reviver);
 }
 
-/** A number by its digits, so that none of them is lost. */
+/** An arbitrary-precision decimal number. */
 export interface Decimal {
   readonly sign: number;
-  /** Place of the first digit that isn't 0, from the point to the left. */
+  /** The decimal exponent: the value is `sign` × 0.`digits` × 10^`place`. */
   readonly place: number;
-  /** The digits from there on, without zeros at the end. */
+  /** The significant digits, without leading or trailing zeros. */
   readonly digits: string;
 }
 
-/** Reads a number as JSON has it; `null` if the text is none. */
+/** Parses a JSON number. Returns `null` if the string is not one. */
 export function decimalFrom(text: string): Decimal | null {
   const [, minus, whole, fraction = "", exponent = "0"] = NUMBER.exec(text) ?? [];
   if (whole === undefined) return null;
@@ -69,7 +69,7 @@ export function decimalFrom(text: string): Decimal | null {
   return { sign: minus === "-" ? -1 : 1, place, digits: all.slice(start, end) };
 }
 
-/** Returns a number below 0 if `a` is less than `b`, 0 if they are equal, otherwise one above 0. */
+/** Returns a negative number if `a` < `b`, 0 if they are equal, and a positive number otherwise. */
 export function compareDecimals(a: Decimal, b: Decimal): number {
   if (a.sign !== b.sign) return a.sign - b.sign;
   const larger = a.place - b.place || (a.digits < b.digits ? -1 : Number(a.digits > b.digits));

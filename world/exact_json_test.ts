@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { compareDecimals, decimalFrom, ExactNumber, parseExactJson } from "./exact_json.ts";
 
-Deno.test("parseExactJson() keeps each number as it was written", () => {
+Deno.test("parseExactJson() preserves the notation of each number", () => {
   const numbers = [
     "1234567890123456789",
     "-9223372036854775808",
@@ -31,13 +31,13 @@ Deno.test("parseExactJson() keeps each number as it was written", () => {
   assert.throws(() => parseExactJson("{1234567890123456789"), SyntaxError);
 });
 
-Deno.test("parseExactJson() reads any JSON as JSON.parse() does, except for such numbers", () => {
+Deno.test("parseExactJson() matches JSON.parse(), except for numbers that would not round-trip", () => {
   fc.assert(fc.property(fc.json(), (text) => {
     assert.deepEqual(JSON.parse(JSON.stringify(parseExactJson(text))), JSON.parse(text));
   }));
 });
 
-Deno.test("compareDecimals() compares like whole numbers of any length", () => {
+Deno.test("compareDecimals() agrees with arbitrary-precision integers", () => {
   const part = fc.bigInt({ min: -(10n ** 25n), max: 10n ** 25n });
   const zeros = fc.nat(30);
   /** The number times 10^−shift, written in one of the ways that JSON allows. */

@@ -1,6 +1,6 @@
 /**
- * One table for each format: how its fields are written and read, in their order. Formats of which thousands are read a second
- * use `bytes.ts` directly.
+ * Declarative binary codecs: one table of fields defines both the encoding and the decoding of a format. Formats on hot
+ * paths use `bytes.ts` directly.
  *
  * ```ts
  * const POINT = struct<{ name: string; at: number }>({ name: string, at: u32 });
@@ -12,7 +12,7 @@
 import { ByteReader, ByteWriter, MalformedError } from "./bytes.ts";
 import { type Address, formatAddress, parseAddress } from "./network.ts";
 
-/** How a value is written and read. */
+/** The codec for one value. */
 export interface Field<T> {
   write(writer: ByteWriter, value: T): void;
   /** @throws {MalformedError} */
@@ -21,10 +21,10 @@ export interface Field<T> {
 
 type Plain = "bool" | "string" | "u32" | "u64" | "u8" | "uuid";
 
-/** A field that {@link ByteWriter} has. */
+/** A primitive field of {@link ByteWriter} and {@link ByteReader}. */
 function plain<Name extends Plain>(name: Name): Field<ReturnType<ByteReader[Name]>> {
   return {
-    // Unchecked cast: TypeScript can't relate a method's name to its parameter.
+    // Unchecked cast: TypeScript cannot correlate a method name with its parameter type.
     write: (out, value) => out[name](value as never),
     read: (from) => from[name]() as ReturnType<ByteReader[Name]>,
   };
@@ -34,48 +34,48 @@ function plain<Name extends Plain>(name: Name): Field<ReturnType<ByteReader[Name
 export const u8: Field<number> = plain("u8");
 /** 4 bytes. */
 export const u32: Field<number> = plain("u32");
-/** 8 bytes. */
+/** 8 bytes, up to 2^53 − 1. */
 export const u64: Field<number> = plain("u64");
-/** 8 bytes, for all their values. */
+/** 8 bytes, with the full 64-bit range. */
 export const bigU64: Field<bigint> = {
   write: (out, value) => out.u32(Number(value & 0xffff_ffffn)).u32(Number(value >> 32n)),
   read: (from) => BigInt(from.u32()) | BigInt(from.u32()) << 32n,
 };
 /** 1 byte. */
 export const bool: Field<boolean> = plain("bool");
-/** A length in 4 bytes, and UTF-8. */
+/** A 4-byte length, followed by UTF-8. */
 export const string: Field<string> = plain("string");
 /** 16 bytes. */
 export const uuid: Field<string> = plain("uuid");
-/** A length in 4 bytes, and the bytes, which are copied. */
+/** A 4-byte length, followed by the bytes. Decoding copies them. */
 export const bytes: Field<Uint8Array> = {
   write: (out, value) => out.bytes(value),
   read: (from) => from.bytes().slice(),
 };
 
-/** Its place in `values`, 1 byte. Add new ones at the end. */
+/** An enum, encoded as its 1-byte index in `values`. Add new values only at the end. */
 export function oneOf<const T>(values: readonly T[]): Field<T> {
   return {
     write: (out, value) => out.u8(values.indexOf(value)),
     read(from) {
       const at = from.u8();
       if (at < values.length) return values[at]!;
-      throw new MalformedError(`${at} is an unknown value: upgrade this node`);
+      throw new MalformedError(`unknown enum value ${at}: upgrade this node`);
     },
   };
 }
 
-/** Reads a length and that many items. The array grows with the items, so a wrong length allocates nothing. */
+/** Reads a count and that many items. The array is not preallocated, so a corrupt count cannot exhaust memory. */
 export function readList<T>(reader: ByteReader, item: () => T, { countMax = Infinity } = {}): T[] {
   const items: T[] = [], count = reader.u32();
   if (count > countMax) {
-    throw new MalformedError(`A list has ${count} items, and at most ${countMax} are allowed.`);
+    throw new MalformedError(`The list length ${count} exceeds the limit of ${countMax}.`);
   }
   for (let left = count; left > 0; left--) items.push(item());
   return items;
 }
 
-/** A length in 4 bytes, and that many items. A reader refuses more than `countMax`. */
+/** A 4-byte count, followed by the items. Decoding rejects more than `countMax`. */
 export function list<T>(item: Field<T>, limits: { countMax?: number } = {}): Field<T[]> {
   return {
     write(out, values) {
@@ -87,30 +87,30 @@ export function list<T>(item: Field<T>, limits: { countMax?: number } = {}): Fie
 }
 
 /**
- * For a long list in which the same few objects repeat: a {@link list} of these, and a list of their places in it, 4 bytes
- * each. What was one object is one again when it is read.
+ * A dictionary-encoded list, for long lists of a few repeated objects: a {@link list} of the distinct objects, followed
+ * by a list of 4-byte indexes into it. Decoding preserves object identity.
  */
-export function listOfFew<T>(item: Field<T>): Field<T[]> {
+export function dictionaryList<T>(item: Field<T>): Field<T[]> {
   const items = list(item);
   return {
     write(out, values) {
-      const places = new Map([...new Set(values)].map((value, place) => [value, place]));
-      items.write(out, [...places.keys()]);
+      const indexes = new Map([...new Set(values)].map((value, index) => [value, index]));
+      items.write(out, [...indexes.keys()]);
       out.u32(values.length);
-      for (const value of values) out.u32(places.get(value)!);
+      for (const value of values) out.u32(indexes.get(value)!);
     },
     read(from) {
-      const few = items.read(from);
+      const distinct = items.read(from);
       return readList(from, () => {
-        const place = from.u32();
-        if (place < few.length) return few[place]!;
-        throw new MalformedError(`Item ${place} is not among the ${few.length} of its list.`);
+        const index = from.u32();
+        if (index < distinct.length) return distinct[index]!;
+        throw new MalformedError(`Index ${index} is out of range for ${distinct.length} items.`);
       });
     },
   };
 }
 
-/** A truth value, and the field if it isn't `null`. */
+/** A nullable field: a boolean, followed by the value unless it is `null`. */
 export function orNull<T>(field: Field<T>): Field<T | null> {
   return {
     write(out, value) {
@@ -121,7 +121,7 @@ export function orNull<T>(field: Field<T>): Field<T | null> {
   };
 }
 
-/** The fields in the order of the table. */
+/** A struct whose fields are encoded in declaration order. */
 export function struct<T extends object>(
   fields: { readonly [Name in keyof T]-?: Field<T[Name]> },
 ): Field<T> {
@@ -138,7 +138,7 @@ export function struct<T extends object>(
   };
 }
 
-/** Another form of a field. */
+/** Adapts a field to another type with a pair of conversions. */
 export function mapped<T, Stored>(
   field: Field<Stored>,
   { from, to }: { from: (value: T) => Stored; to: (stored: Stored) => T },
@@ -155,24 +155,24 @@ export const address: Field<Address> = mapped(string, {
   to(text) {
     const parsed = parseAddress(text);
     if (parsed !== undefined) return parsed;
-    throw new MalformedError(`"${text.slice(0, 80)}" is not an address (HOST:PORT).`);
+    throw new MalformedError(`Invalid address "${text.slice(0, 80)}": expected HOST:PORT.`);
   },
 });
 
-/** Milliseconds since 1970; −1: none. Clients may send any number. */
+/** Unix time in milliseconds, or −1 for none. The value is clamped, because clients may send any number. */
 export const timestamp: Field<number> = mapped(u64, {
   from: (ms) => Math.min(Math.max(ms + 1, 0), Number.MAX_SAFE_INTEGER),
   to: (stored) => stored - 1,
 });
 
-/** Encodes one value by itself. */
+/** Encodes a single value. */
 export function encodeField<T>(field: Field<T>, value: T): Uint8Array {
   const writer = new ByteWriter();
   field.write(writer, value);
   return writer.view;
 }
 
-/** Decodes what {@link encodeField} wrote. What a later version has added behind it is ignored. */
+/** Decodes a value written by {@link encodeField}. Ignores trailing bytes, which a later version may have added. */
 export function decodeField<T>(field: Field<T>, encoded: Uint8Array): T {
   return field.read(new ByteReader(encoded));
 }

@@ -6,7 +6,7 @@ import {
   decodeField,
   encodeField,
   list,
-  listOfFew,
+  dictionaryList,
   mapped,
   oneOf,
   orNull,
@@ -36,7 +36,7 @@ const VALUE = {
   last: 9,
 };
 
-Deno.test("struct() writes its fields in the order of the table, and reads them back", () => {
+Deno.test("struct() encodes its fields in declaration order, and round-trips", () => {
   const encoded = encodeField(PLACE, VALUE);
   assert.deepEqual(
     [...encoded],
@@ -48,12 +48,12 @@ Deno.test("struct() writes its fields in the order of the table, and reads them 
   }
 });
 
-Deno.test("oneOf() refuses a value of a later version", () => {
+Deno.test("oneOf() rejects an unknown value from a later version", () => {
   assert.throws(() => decodeField(oneOf(["a"]), Uint8Array.of(1)), /upgrade this node/);
 });
 
-Deno.test("listOfFew() writes a repeated object once, and reads it as one", () => {
-  const field = listOfFew(PLACE);
+Deno.test("dictionaryList() encodes a repeated object once, and preserves its identity", () => {
+  const field = dictionaryList(PLACE);
   const values = [VALUE, { ...VALUE, name: "b" }, ...Array(1000).fill(VALUE)];
   const encoded = encodeField(field, values);
   assert.ok(encoded.length < 5 * values.length);

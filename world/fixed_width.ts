@@ -1,10 +1,10 @@
 /**
- * Checked conversions to fixed-width integers. ⛔ `DataView`, typed arrays, bit operators and FFI calls truncate a
- * number silently. So each value that is written into a fixed width passes one of these functions first, and
- * `tests/house_rules/fixed_widths.ts` enforces that. `ByteWriter` and the `put…` functions call them.
+ * Checked conversions to fixed-width integers. ⛔ `DataView`, typed arrays, bit operators and FFI calls truncate
+ * numbers silently. Every value that is written with a fixed width must therefore pass through one of these functions,
+ * which `tests/house_rules/fixed_widths.ts` enforces. `ByteWriter` and the `put…` functions call them.
  *
- * A failed check is a bug, and fails the caller as `assertLocal` does: a request ends, and a commit cycle fails its store.
- * Validate client input before it gets here, and return an error.
+ * A failed check is a bug. Like `assertLocal`, it fails the caller: a request fails, and a commit cycle fails its log
+ * store. Validate client input earlier, and return an error.
  *
  * Each check is one comparison that V8 inlines. The message is built only after a failure.
  *
@@ -73,16 +73,16 @@ export function asBigU64(value: bigint): bigint {
   return BigInt.asUintN(64, value) === value ? value : overflow(value, "u64");
 }
 
-/** The lowest 32 bits, unsigned. Truncates on purpose: for hashes, bit fields, and the low half of a wider number. */
+/** Returns the low 32 bits, unsigned. Truncates deliberately, for hashes, bit fields and halves of wider numbers. */
 export function wrapU32(value: number): number {
   return value >>> 0;
 }
 
-/** The same as a signed number. */
+/** Like {@link wrapU32}, but signed. */
 export function wrapInt32(value: number): number {
   return value | 0;
 }
 
 function overflow(value: number | bigint, type: string): never {
-  throw new AssertionError(`Invariant broken: ${value} is a whole number that fits into ${type}`);
+  throw new AssertionError(`Invariant broken: ${value} is an integer that fits in ${type}`);
 }

@@ -17,7 +17,7 @@ const RANGES: [name: string, write: (value: number) => unknown, min: number, max
 ];
 
 for (const [name, write, min, max] of RANGES) {
-  Deno.test(`${name}() takes its whole range, and asserts beyond it`, () => {
+  Deno.test(`${name}() accepts its full range, and asserts outside it`, () => {
     write(min);
     write(max);
     for (const value of [min - 1, max + 1, 0.5, NaN, Infinity]) {
@@ -26,7 +26,7 @@ for (const [name, write, min, max] of RANGES) {
   });
 }
 
-Deno.test("Writes of 64 bits assert that the value fits", () => {
+Deno.test("64-bit writes assert that the value fits", () => {
   const view = new DataView(bytes.buffer);
   for (const value of [2 ** 64, -(2 ** 64), NaN]) {
     assert.throws(() => world.putInt64(bytes, 0, value), AssertionError);

@@ -1,5 +1,5 @@
 /**
- * Splits a stream of bytes into lines, or into records with another end byte.
+ * Splits a byte stream into lines, or into records with another delimiter.
  *
  * @module
  */
@@ -10,17 +10,17 @@ const LINE_FEED = 0x0a;
 
 /** Options of {@link readLines}. */
 export interface LineOptions {
-  /** The byte that ends a record. Default: a line feed. */
+  /** The delimiter. Default: a line feed. */
   endByte?: number;
-  /** A longer record is an error. Default: no limit. */
+  /** Maximum length of a record, in bytes. Default: no limit. */
   lengthBytesMax?: number;
 }
 
 /**
- * Yields the lines of `source` without their line feeds, and otherwise unchanged: a CR before the line feed belongs to
- * the line. Bytes after the last line feed are a line, too. The caller may keep and change the lines.
+ * Yields the lines of `source` without their line feeds. A CR before the line feed is preserved. Any bytes after the
+ * last line feed form a final line. The caller owns the returned arrays.
  *
- * @throws {RangeError} for a line longer than `lengthBytesMax`, before all of it is in memory.
+ * @throws {RangeError} as soon as a line exceeds `lengthBytesMax`, without buffering the remainder.
  */
 export async function* readLines(
   source: AsyncIterable<Uint8Array>,
@@ -51,5 +51,5 @@ export async function* readLines(
 
 function mustFit(lengthBytes: number, lengthBytesMax: number): void {
   if (lengthBytes <= lengthBytesMax) return;
-  throw new RangeError(`It has more than ${lengthBytesMax} bytes.`);
+  throw new RangeError(`The line exceeds the limit of ${lengthBytesMax} bytes.`);
 }

@@ -16,7 +16,7 @@ async function linesOf(text: string, sizes: readonly number[] = [1000]): Promise
   return lines.map((line) => new TextDecoder().decode(line));
 }
 
-Deno.test("readLines() keeps CRs, empty lines and a last line without a line feed", async () => {
+Deno.test("readLines() preserves CRs, empty lines and an unterminated last line", async () => {
   deepStrictEqual(await linesOf("a\r\nb\n\nlast"), ["a\r", "b", "", "last"]);
   deepStrictEqual(await linesOf("a\n"), ["a"]);
   deepStrictEqual(await linesOf("\n"), [""]);
@@ -35,7 +35,7 @@ Deno.test("readLines() returns the same lines, however the stream is split", asy
   ));
 });
 
-Deno.test("readLines() splits at another byte, and refuses a long record before all of it is read", async () => {
+Deno.test("readLines() supports another delimiter, and rejects an oversized record early", async () => {
   const source = (text: string) => cut(new TextEncoder().encode(text), [3]);
   const records = await Array.fromAsync(readLines(source("a\nb\0\0c"), { endByte: 0 }));
   deepStrictEqual(records.map((bytes) => new TextDecoder().decode(bytes)), ["a\nb", "", "c"]);

@@ -1,14 +1,14 @@
 /**
- * The rate limit for log lines that a client or a lasting failure can repeat. ⛔ Without one, they could fill the disk.
+ * Rate limiting for log lines that a client or a persistent failure can repeat. ⛔ Otherwise they could fill the disk.
  *
  * @module
  */
 
-/** Allows one line for each key in an interval, and `keysMax` lines for all keys together. */
+/** Allows one line per key, and `keysMax` lines in total, in each interval. */
 export class LogLimiter {
   readonly #intervalMs: number;
   readonly #keysMax: number;
-  /** The time of each key's last line, the oldest first. */
+  /** The time of each key's last line, oldest first. */
   readonly #loggedMs: Map<string, number> = new Map();
 
   constructor({ intervalMs, keysMax = 1 }: { intervalMs: number; keysMax?: number }) {

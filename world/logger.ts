@@ -1,10 +1,10 @@
 /**
- * The logger, as an argument.
+ * The injectable logger.
  *
  * @module
  */
 
-/** From the most verbose to the least. */
+/** The log levels, from most to least verbose. */
 export const LOG_LEVELS = ["debug", "info", "warn", "error"] as const;
 /** One of {@link LOG_LEVELS}. */
 export type LogLevel = typeof LOG_LEVELS[number];
@@ -14,7 +14,7 @@ export type LogFields = Record<string, string | number | boolean | null | undefi
 
 /** Writes one line per event. `child` returns a logger that adds `fields` to every line. */
 export interface Logger {
-  /** Whether lines of this level are written. Check it before you build expensive fields. */
+  /** Whether this level is enabled. Check it before building expensive fields. */
   enabled(level: LogLevel): boolean;
   log(level: LogLevel, message: string, fields?: LogFields): void;
   child(fields: LogFields): Logger;

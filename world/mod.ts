@@ -1,7 +1,7 @@
 /**
- * Interfaces for everything outside the program: clock, random source, network, disk and logger. Each has a real and a
- * simulated implementation. The parts above may not bypass them (`tests/house_rules_test.ts` checks this). This part
- * uses no other part of Walrus, and every other part may use it.
+ * Interfaces for the process's environment (clock, randomness, network, disk, object store and logger), and basic
+ * utilities such as codecs and the scheduler. Each interface has a real and a simulated implementation. Other modules
+ * must not bypass them, which `tests/house_rules_test.ts` checks. This module depends on no other part of Walrus.
  *
  * @module
  */

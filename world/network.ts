@@ -1,50 +1,50 @@
 /**
- * Byte streams between addresses, as an argument.
+ * The injectable network: byte streams between addresses.
  *
  * @module
  */
 
-/** Where to listen or to connect to. */
+/** A TCP address. */
 export interface Address {
   host: string;
-  /** When listening, 0 lets the system choose a port. */
+  /** For a listener, 0 selects an ephemeral port. */
   port: number;
 }
 
 /** One established byte stream. It allows one read and one write at a time. */
 export interface Connection {
-  /** The other side, for logs: `host:port`. */
+  /** The remote address as `host:port`, for logs. */
   readonly remote: string;
   /** Fills a prefix of `into` and returns its length, or `null` at the end of the stream. */
   read(into: Uint8Array): Promise<number | null>;
-  /** Resolves when the system has taken all of `bytes`. Don't change `bytes` before that. */
+  /** Resolves when the kernel has accepted all of `bytes`. Do not modify `bytes` until then. */
   write(bytes: Uint8Array): Promise<void>;
-  /** Ends both directions at once, with their pending reads and writes. Calling it again does nothing. */
+  /** Closes both directions immediately, and cancels pending reads and writes. Idempotent. */
   close(): void;
-  /** The same without promises. `null` or missing: this connection has none, at the moment. */
+  /** A promise-free interface to the connection. `null` or absent while it is unavailable. */
   readonly direct?: DirectConnection | null;
 }
 
-/** For short requests a promise costs more than the system call. Such calls take the place of {@link Connection}'s. */
+/** Promise-free alternatives to {@link Connection}'s calls. For small requests, a promise costs more than a syscall. */
 export interface DirectConnection {
   /**
-   * Calls `onReceived` once, later, with what `Connection.read` would resolve with. It gets `null` if the connection
-   * breaks, too.
+   * Calls `onReceived` once, asynchronously, with the result that `Connection.read` would have. A connection error is
+   * also reported as `null`.
    */
   receive(into: Uint8Array, onReceived: (count: number | null) => void): void;
   /**
-   * Sends as much as the system takes at once, and returns the number of bytes: 0 while a write is waiting.
-   * `Connection.write` sends the rest, and reports what is wrong.
+   * Sends as much as the kernel accepts without blocking, and returns the number of bytes, or 0 while a write is
+   * pending. Use `Connection.write` to send the remainder and to get any error.
    */
   send(bytes: Uint8Array): number;
-  /** The same for several parts, which wakes the other side only once. It may leave some, though there is room. */
+  /** A vectored `send`, which wakes the receiver only once. It may write less than the socket buffer could hold. */
   sendParts?(parts: readonly Uint8Array[]): number;
 }
 
 /**
- * Writes the MAC of AEGIS-128L (RFC 10032) of `bytes[start, end)` to `mac`, 16 bytes.
+ * Writes the 16-byte AEGIS-128L MAC (RFC 10032) of `bytes[start, end)` to `mac`.
  *
- * @param key 16 bytes of the key, and 16 of the nonce.
+ * @param key A 16-byte key, followed by a 16-byte nonce.
  */
 export type PacketMac = (
   key: Uint8Array,
@@ -56,7 +56,7 @@ export type PacketMac = (
 
 /** A listening socket. */
 export interface Listener {
-  /** The address it listens on, with the port that the system chose. */
+  /** The bound address, with the actual port. */
   readonly address: Address;
   /** The next connection, or `null` when the listener is closed. */
   accept(): Promise<Connection | null>;
@@ -64,31 +64,31 @@ export interface Listener {
 }
 
 /**
- * The only access to other processes. Implementations: `SimNetwork`, and `RealNetwork`, which adds TLS to the TCP of
+ * The only interface to other processes. Implementations: `SimNetwork`, and `RealNetwork`, which adds TLS on top of
  * `NativeNetwork` or `TcpNetwork`.
  */
 export interface Network {
   /** Whether connections are encrypted. Default: false. */
   readonly isEncrypted?: boolean;
-  /** `null` or missing: this machine has no fast one. */
+  /** A fast native MAC. `null` or absent if the host does not support it. */
   readonly packetMac?: PacketMac | null;
   /** @throws {NetworkError} for example if the port is in use or the address is not available. */
   listen(address: Address): Promise<Listener>;
   /**
-   * @throws {NetworkError} if refused, unreachable, or not established within `timeoutMs`. `Refused` means that nothing
-   * listens at any of the host's addresses.
+   * @throws {NetworkError} if the connection is refused, the host is unreachable, or `timeoutMs` expires. `Refused`
+   * means that all of the host's addresses refused it.
    */
   connect(address: Address, options: ConnectOptions): Promise<Connection>;
 }
 
-/** How to connect. */
+/** Options of {@link Network.connect}. */
 export interface ConnectOptions {
   timeoutMs: number;
-  /** Only TCP, also if the network is encrypted: the other machine accepts that without its process. Send nothing on it. */
+  /** Skips TLS, so that the remote kernel alone can accept the connection. Do not send data on such a connection. */
   isPlain?: boolean;
 }
 
-/** A failed listen or connect. `code` is for programs, `message` for people. */
+/** A failed listen or connect. `code` is machine-readable. */
 export class NetworkError extends Error {
   override readonly name = "NetworkError";
   constructor(
@@ -108,11 +108,11 @@ export class NetworkError extends Error {
 
 const REASONS = {
   AddressInUse: "the port is in use by another process. Stop that process or choose another port",
-  AddressNotAvailable: "this machine has no such address",
-  Refused: "refused, nothing listens there",
+  AddressNotAvailable: "the address is not available on this host",
+  Refused: "connection refused",
 } as const;
 
-/** The error for a reason that the system has for `action`. */
+/** Creates the error for an `action` that failed with a system error. */
 export function networkErrorOf(
   code: keyof typeof REASONS,
   action: string,
@@ -122,8 +122,8 @@ export function networkErrorOf(
 }
 
 /**
- * Whether `bytes` begin with a TLS alert record of any version (RFC 8446, §5.1 and §6). A TLS endpoint sends one to a
- * peer that does not speak TLS. No frame of Walrus begins like this: after its length come letters or the frame's kind.
+ * Whether `bytes` start with a TLS alert record of any version (RFC 8446, §5.1 and §6). A TLS endpoint sends one to a
+ * plaintext peer. No Walrus frame starts like this, because its length is followed by letters or the frame kind.
  */
 export function isTlsAlert(bytes: Uint8Array): boolean {
   return bytes[0] === TLS_ALERT && bytes[1] === TLS_MAJOR_VERSION &&
@@ -131,8 +131,8 @@ export function isTlsAlert(bytes: Uint8Array): boolean {
 }
 
 /**
- * Whether `bytes` begin with a TLS ClientHello record (§5.1 and §4). No client frame begins like this, whatever its
- * length: after the length come letters.
+ * Whether `bytes` start with a TLS ClientHello record (§5.1 and §4). No client frame starts like this, because its
+ * length is followed by letters.
  */
 export function isTlsHello(bytes: Uint8Array): boolean {
   return bytes[0] === TLS_HANDSHAKE && bytes[1] === TLS_MAJOR_VERSION &&
@@ -140,8 +140,8 @@ export function isTlsHello(bytes: Uint8Array): boolean {
 }
 
 /**
- * Whether `bytes` begin with an HTTP method, also one of the future; `PRI` begins a connection of HTTP/2. As the length of
- * a frame, a method would be longer than any.
+ * Whether `bytes` start with any HTTP method, including HTTP/2's `PRI`. This is unambiguous: read as a frame length, a
+ * method exceeds the maximum frame size.
  */
 export function isHttpRequest(bytes: Uint8Array): boolean {
   return HTTP_METHOD.test(String.fromCharCode(...bytes.subarray(0, HTTP_METHOD_BYTES)));
@@ -156,12 +156,12 @@ const TLS_RECORD_HEAD_BYTES = 5;
 const TLS_CLIENT_HELLO = 1;
 const TLS_ALERT_BYTES = 2;
 
-/** Whether `host` can be reached only from this machine. */
+/** Whether `host` is a loopback address. */
 export function isLoopback(host: string): boolean {
   return /^(127\.[\d.]+|::1|localhost)$/.test(host);
 }
 
-/** `HOST:PORT` for messages. An IPv6 host gets brackets. */
+/** Formats an address as `HOST:PORT`, with brackets around an IPv6 host. */
 export function formatAddress(address: Address): string {
   const host = address.host.includes(":") ? `[${address.host}]` : address.host;
   return `${host}:${address.port}`;

@@ -1,16 +1,16 @@
 /**
- * A bucket as an argument: objects with names, which appear whole or not at all.
+ * The injectable object store: a bucket of named objects, each of which is written atomically.
  *
  * @module
  */
 
-/** Objects in one page of a list, as in S3. */
+/** Maximum number of objects in one page of a listing, as in S3. */
 export const PAGE_OBJECTS_MAX = 1000;
 /** Maximum number of names for {@link ObjectStore.deleteMany}, as in S3. */
 export const DELETE_OBJECTS_MAX = 1000;
 /** Maximum size of one read, in bytes. It also bounds a range whose length comes from an object's own content. */
 export const GET_BYTES_MAX = 256 * 1024 * 1024;
-/** Maximum number of folders that {@link ObjectStore.folders} returns. */
+/** Maximum number of prefixes that {@link ObjectStore.folders} returns. */
 export const FOLDERS_MAX = 100_000;
 /** Maximum length of an object's name, as in S3. */
 const NAME_LENGTH_MAX = 1024;
@@ -19,24 +19,24 @@ const NAME_LENGTH_MAX = 1024;
 export type ObjectStoreErrorKind =
   /** There is no object with this name. */
   | "missing"
-  /** `isCreateOnly`, and the name is taken: perhaps by an earlier attempt of the same call. */
+  /** The write was `isCreateOnly`, and the object exists, possibly from an earlier attempt of the same call. */
   | "exists"
-  /** The object is in a storage class that can't be read at once, such as Glacier. */
+  /** The object is in an archive storage class, such as Glacier, and cannot be read immediately. */
   | "archived"
-  /** There are no credentials, they have ended, or they lack the right. */
+  /** The credentials are missing, expired or not authorized. */
   | "denied"
   /** The bucket or directory doesn't exist. */
   | "noBucket"
-  /** The name isn't valid, or the object exceeds the read's size limit or isn't a regular file. A retry doesn't help. */
+  /** The name is invalid, or the object exceeds the read's size limit or is not a regular file. Not retriable. */
   | "invalid"
-  /** Everything else: no answer, a server's error, a body that was cut. A write may have happened, or happen later. */
+  /** Any other failure, such as a timeout, server error or truncated body. A write may still take effect. */
   | "unavailable";
 
 /** A call to an {@link ObjectStore} failed. */
 export class ObjectStoreError extends Error {
   override readonly name = "ObjectStoreError";
   readonly kind: ObjectStoreErrorKind;
-  /** What the user should change, if the store knows more than the kind says. A sentence without its period. */
+  /** Store-specific advice for the operator, as a sentence without the final period. */
   readonly advice: string | undefined;
 
   constructor(
@@ -55,28 +55,28 @@ export function isObjectStoreError(error: unknown, kind: ObjectStoreErrorKind): 
   return error instanceof ObjectStoreError && error.kind === kind;
 }
 
-/** What a list says of an object. */
+/** An object's metadata in a listing. */
 export interface ObjectInfo {
   name: string;
   lengthBytes: number;
-  /** When it was written, by the store's clock: milliseconds since 1970. */
+  /** Modification time by the object store's clock, as Unix time in milliseconds. */
   modifiedMs: number;
-  /** Whether its storage class keeps it from being read at once. */
+  /** Whether the object is in an archive storage class. */
   isArchived: boolean;
 }
 
 /** See {@link ObjectStore.head}. */
 export interface ObjectHead extends ObjectInfo {
-  /** CRC-32C of all its bytes; `null`: the store doesn't keep one. */
+  /** CRC-32C of the entire object, or `null` if the object store has none. */
   crc32c: number | null;
 }
 
 /**
- * What a read returns. ⛔ U1. Each form has a size limit, because the bucket is not trusted.
+ * The range of a read. ⛔ U1: every form has a size limit, because the bucket is not trusted.
  *
- * - `start`, `length`: that range. Bytes beyond the object's end are left out. `length` is at least 1.
- * - `last`: the last bytes, at least 1.
- * - `bytesMax`: the whole object. A larger object is `invalid`, and is not read.
+ * - `start`, `length`: that range, clipped at the end of the object. `length` is at least 1.
+ * - `last`: that number of bytes at the end, at least 1.
+ * - `bytesMax`: the entire object. A larger object fails as `invalid`, and is not read.
  */
 export type ObjectRange =
   | { start: number; length: number }
@@ -85,87 +85,87 @@ export type ObjectRange =
 
 /** See {@link ObjectStore.get}. */
 export interface ObjectBytes {
-  /** The caller's own. */
+  /** The requested bytes. The caller owns them. */
   bytes: Uint8Array;
-  /** Of the whole object. */
+  /** Size of the entire object. */
   lengthBytes: number;
 }
 
 /** See {@link ObjectStore.list}. */
 export interface ObjectPage {
-  /** In the order of their names. */
+  /** Sorted by name. */
   objects: ObjectInfo[];
-  /** Whether more follow: ask again with the last name as `after`. */
+  /** Whether more objects follow. To continue, pass the last name as `after`. */
   hasMore: boolean;
 }
 
 /**
- * The bytes of an object: all at once, or in pieces of any size. The store has copied a piece when it asks for the next one,
- * and holds only some megabytes of them. If the iterator throws, `put` throws the same and no object appears.
+ * The content of an object, as one array or as chunks of any size. The store copies each chunk before it requests the
+ * next, and buffers only a few megabytes. If the iterator throws, `put` rethrows the error and creates no object.
  */
 export type ObjectBody = Uint8Array | AsyncIterable<Uint8Array>;
 
 /**
- * A bucket of S3, or a directory. Names are relative to {@link url}: ASCII without spaces, with `/` between their parts.
- * No part is empty or begins with `.`, and no object has the name of a folder.
+ * An S3 bucket or a directory. Names are relative to {@link url}, and are `/`-separated ASCII without spaces. No
+ * component is empty or starts with `.`, and no object has the same name as a directory prefix.
  *
- * Each call ends, and fails only with an {@link ObjectStoreError}. The store repeats a request for some seconds; after
- * that it is up to the caller.
+ * Every call terminates, and fails only with an {@link ObjectStoreError}. The store retries a request for a few
+ * seconds. Further retries are up to the caller.
  */
 export interface ObjectStore {
-  /** As the user wrote it, such as `s3://backups/prod`, without a slash at the end. */
+  /** The configured URL without a trailing slash, such as `s3://backups/prod`. */
   readonly url: string;
   /**
-   * Writes an object, durably. ⛔ Some stores ignore `isCreateOnly`, so no rule may rest on it alone.
+   * Durably writes an object. ⛔ Some stores ignore `isCreateOnly`, so no safety property may depend on it alone.
    *
    * @throws `exists`
    */
   put(name: string, body: ObjectBody, options?: { isCreateOnly?: boolean }): Promise<void>;
   /** Reads an object or a part of it. @throws `missing`, `archived`, `invalid` */
   get(name: string, range: ObjectRange): Promise<ObjectBytes>;
-  /** Looks at an object; `null`: there is none. */
+  /** Returns an object's metadata, or `null` if it does not exist. */
   head(name: string): Promise<ObjectHead | null>;
   /**
-   * Lists up to 1,000 objects whose names begin with `prefix`, and come after `after`. The newest may be left out. Names
-   * that aren't valid are always left out.
+   * Lists up to 1,000 objects whose names start with `prefix` and sort after `after`. Recently written objects may be
+   * omitted. Invalid names are always omitted.
    */
   list(prefix: string, options?: { after?: string }): Promise<ObjectPage>;
-  /** Lists the folders in `folder`, which is empty or ends with `/`: in order, without that and without slashes. */
+  /** Lists the child prefixes of `folder` (empty, or ending with `/`) as sorted, relative names without slashes. */
   folders(folder: string): Promise<string[]>;
-  /** Deletes an object. It is no error if there is none. */
+  /** Deletes an object. Succeeds if it does not exist. */
   delete(name: string): Promise<void>;
   /**
-   * Deletes up to {@link DELETE_OBJECTS_MAX} objects in any order, with one request if the store can. It resolves when all
-   * are deleted. After a failure, any of them may be.
+   * Deletes up to {@link DELETE_OBJECTS_MAX} objects in any order, in one request if the store supports that. After a
+   * failure, any subset of them may have been deleted.
    */
   deleteMany(names: readonly string[]): Promise<void>;
   /** Copies an object within the store. It replaces `to`. @throws `missing`, `archived` */
   copy(from: string, to: string): Promise<void>;
-  /** Asks the store for its time: milliseconds since 1970. It may be a second behind, since S3 tells whole seconds. */
+  /** Returns the object store's Unix time in milliseconds. It may lag by 1 s, which is the resolution of S3. */
   nowMs(): Promise<number>;
-  /** Names settings of the bucket that delete or archive objects under `prefix`, if the store has such and may read them. */
+  /** Returns the lifecycle rules that delete or archive objects under `prefix`, if they are supported and readable. */
   lifecycleRules?(prefix: string): Promise<string[]>;
-  /** Reports on the store's own features and configuration, for `walrus check-bucket`. It may write to `scratch`. */
+  /** Checks the store's features and configuration, for `walrus check-bucket`. It may write to `scratch`. */
   review?(scratch: string): Promise<StoreFinding[]>;
-  /** Permanently deletes all versions of the objects in a folder, if the store has versions. `folder` isn't empty. */
+  /** Permanently deletes all object versions under a non-empty prefix, if the store supports versioning. */
   deleteVersions?(folder: string): Promise<void>;
 }
 
 /** One result of `walrus check-bucket`. */
 export interface StoreFinding {
-  /** `warn`: Walrus works, with a drawback. `fail`: the backup doesn't work, or isn't safe. */
+  /** `warn`: Walrus works, with a limitation. `fail`: the backup does not work, or is unsafe. */
   status: "ok" | "warn" | "fail";
   text: string;
   advice?: string | undefined;
 }
 
-/** Whether an object can have this name. Such a name can't lead out of a directory. */
+/** Whether `name` is a valid object name. A valid name cannot escape a directory. */
 export function isObjectName(name: string): boolean {
   return name.length <= NAME_LENGTH_MAX &&
     name.split("/").every((part) => /^[!-~]+$/.test(part) && !part.startsWith("."));
 }
 
-/** Names can come from the bucket's content, so this is no assertion. @throws {ObjectStoreError} `invalid` */
+/** Validates a name, which may come from untrusted bucket content. @throws {ObjectStoreError} `invalid` */
 export function checkObjectName(name: string): void {
   if (isObjectName(name)) return;
   const shown = JSON.stringify(name.slice(0, 200));
@@ -179,11 +179,11 @@ export function bytesMaxOf(range: ObjectRange): number {
 }
 
 /**
- * Where a range is in an object. Every store calls this before it allocates memory.
+ * Resolves a range to byte positions in an object. Every store calls this before it allocates memory.
  *
  * @throws {ObjectStoreError} `invalid` if the read exceeds its size limit.
  */
-export function placeOf(
+export function resolveRange(
   range: ObjectRange,
   { lengthBytes, name }: Pick<ObjectInfo, "lengthBytes" | "name">,
 ): { start: number; end: number } {
@@ -201,7 +201,7 @@ export function placeOf(
   );
 }
 
-/** Lists all objects whose names begin with `prefix` and come after `after`, in order. */
+/** Lists all objects whose names start with `prefix` and sort after `after`, in order. */
 export async function* listObjects(
   store: Pick<ObjectStore, "list">,
   prefix: string,
@@ -211,7 +211,7 @@ export async function* listObjects(
     const page = await store.list(prefix, after === undefined ? {} : { after });
     const last = page.objects.at(-1)?.name;
     if (last !== undefined && after !== undefined && last <= after) {
-      throw new ObjectStoreError("unavailable", `the list of ${prefix} repeats a page`);
+      throw new ObjectStoreError("unavailable", `listing ${prefix} returned a duplicate page`);
     }
     yield* page.objects;
     after = last;

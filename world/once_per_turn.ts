@@ -1,5 +1,5 @@
 /**
- * A value that is computed once in a turn of the event loop.
+ * A value that is computed at most once per event loop turn.
  *
  * @module
  */
@@ -7,8 +7,8 @@
 import type { Clock } from "./clock.ts";
 
 /**
- * Keeps the value until the turn ends. For what hardly changes and is needed for each of thousands of partitions, such as
- * the date, or the nodes that can be reached.
+ * Caches a value until the end of the turn. Use it for slowly changing values that are read for each of thousands of
+ * partitions, such as the wall-clock time or the set of reachable nodes.
  */
 export class OncePerTurn<T> {
   readonly #clock: Pick<Clock, "soon">;

@@ -1,13 +1,13 @@
 /**
- * Makes text from outside safe for a terminal or a log. Control characters could move the cursor, change the window's
- * title or hide lines, and some Unicode marks reverse the order of the text around them.
+ * Escapes untrusted text for a terminal or a log. Control characters could move the cursor, change the window title or
+ * hide lines, and Unicode bidirectional controls could reorder the surrounding text.
  *
  * @module
  */
 
-/** All control characters, Unicode line separators, and marks that change the writing direction. */
+/** All control characters, Unicode line separators and bidirectional controls. */
 const UNPRINTABLE = /[\p{Cc}\u2028\u2029\u202a-\u202e\u2066-\u2069]/gu;
-/** The ones that JSON does not escape. */
+/** The unprintable characters that JSON does not escape. */
 const UNPRINTABLE_IN_JSON = /[\u007f-\u009f\u2028\u2029\u202a-\u202e\u2066-\u2069]/g;
 const NAMED_ESCAPES: Record<string, string> = { "\n": "\\n", "\r": "\\r", "\t": "\\t" };
 
@@ -24,10 +24,10 @@ export function printableJson(value: unknown, options: { indent?: number } = {})
   return JSON.stringify(value, null, options.indent).replace(UNPRINTABLE_IN_JSON, unicodeEscape);
 }
 
-/** A word up to its last `@`, if that follows `scheme://` or `user:`. A secret key may contain `/`. */
+/** Matches a token up to its last `@`, after `scheme://` or `user:`. A secret key may contain `/`. */
 const USER_INFO = /(?<![^\s'"=(])(?:([a-z][\w+.-]*:\/\/)(?!\/)|[^\s'"=(:@]*:(?!\/\/))\S*@/gi;
 
-/** The text with `***` in place of the user name and password of each URL: `https://***@example.com`. */
+/** Redacts the user name and password of each URL in the text: `https://***@example.com`. */
 export function withoutUrlSecrets(text: string): string {
   return text.includes("@") ? text.replace(USER_INFO, "$1***@") : text;
 }
@@ -40,7 +40,7 @@ function unicodeEscape(unit: string): string {
   return `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`;
 }
 
-/** The message of whatever was thrown. */
+/** Returns the message of any thrown value. */
 export function errorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }

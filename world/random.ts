@@ -1,5 +1,5 @@
 /**
- * The random source, as an argument.
+ * The injectable source of randomness.
  *
  * @module
  */
@@ -10,6 +10,6 @@ export interface Random {
   nextU32(): number;
   /** A uniform integer in [0, bound); `bound` is 1 to 2^32. */
   below(bound: number): number;
-  /** 16 random bytes in the textual form of a version 4 UUID. */
+  /** A random (version 4) UUID string. */
   uuid(): string;
 }

@@ -1,55 +1,56 @@
 /**
- * Bounds the work in each turn of the event loop, and shares the turns fairly (spec/DECISIONS.md, 93).
+ * A cooperative scheduler that bounds the work in each event loop turn, and divides the turns fairly
+ * (docs/internals/architecture.md).
  *
- * All work that can be long shares {@link TURN_MS} in a turn. Work that finds the time used up waits in a lane. Each
- * turn goes to one of the lanes with waiters, round robin, and a lane is first in, first out. So a backlog in one lane
- * delays no other lane. Urgent lanes hold only small steps, and are served in every turn.
+ * All potentially long-running work shares a budget of {@link TURN_MS} per turn. Once the budget is exhausted, work
+ * waits in a lane, which is a FIFO queue. Turns go round-robin to the lanes with waiters, so a backlog in one lane does
+ * not delay the others. Urgent lanes hold only small steps, and are served in every turn.
  *
- * The clock can't measure work that has not run yet, and a simulated clock stands still during a turn. So each lane
- * also has a budget for estimated and for reported work. These budgets make a simulation yield, too.
+ * The clock cannot measure work that has not run yet, and a simulated clock does not advance within a turn. Each lane
+ * therefore also has a budget for estimated and reported work. These budgets make a simulation yield too.
  *
- * Three helpers know of turns, and do other jobs. `nextTurn()` waits once for pending I/O, so that writes are combined.
- * `TurnTasks` batches small tasks at the end of a turn. `OncePerTurn` caches a value. None of them divides long work.
+ * Three related helpers do not divide long-running work. `nextTurn()` yields once to pending I/O, so that writes are
+ * batched. `TurnTasks` batches small tasks at the end of a turn. `OncePerTurn` caches a value.
  *
  * @module
  */
 
 import type { EventLoop } from "./event_loop.ts";
 
-/** Time for all scheduled work in one turn of the event loop, in milliseconds. A step that has begun is completed. */
+/** Time budget for all scheduled work in one event loop turn, in milliseconds. A running step is never preempted. */
 export const TURN_MS = 2;
-/** Estimate for a step in the lane `short`, in milliseconds. */
+/** Estimated duration of a step in the `short` lane, in milliseconds. */
 const SHORT_STEP_MS = 0.25;
-/** A request counts as short for its first steps. */
+/** Number of initial steps for which a request uses the `short` lane. */
 const SHORT_STEPS_MAX = 4;
-/** `forEach` reads the clock once for this many items. */
+/** Number of items that `forEach` visits between clock reads. */
 const ITEMS_PER_CHECK = 16;
-/** `forEach` counts at least this much for an item, in milliseconds. */
+/** Minimum cost that `forEach` charges per item, in milliseconds. */
 const ITEM_MS_MIN = TURN_MS / 1024;
-/** A shorter pause is added to the next one, because timers are no finer. In milliseconds. */
+/** Minimum pause of a lane, in milliseconds. Shorter pauses accumulate, because timers are not precise enough. */
 const PAUSE_MS_MIN = 4;
-/** Maximum pause, in milliseconds. A process that was suspended during a step must not pause for that time. */
+/** Maximum pause of a lane, in milliseconds. It limits the effect of a process pause during a step. */
 const PAUSE_MS_MAX = 500;
 
-/** After a turn of this length only the urgent lanes are served for a while, in milliseconds. */
+/** A turn of at least this length (ms) starts a recovery period, in which only urgent lanes are served. */
 const LONG_TURN_MS = 25;
-/** That while, in milliseconds. An append needs several turns and a sync, and must not meet a long step in each. */
+/** Length of the recovery period (ms). An append needs several turns and a sync, and must not be delayed in each. */
 const RECOVERY_MS = 5;
 
-/** How the lanes that allocate megabytes are slowed down while memory is short. */
+/** Throttling of the allocation-heavy lanes under memory pressure. */
 export interface Throttle {
-  /** Whether no step may begin. */
+  /** Whether no step may start. */
   readonly isStopped: boolean;
-  /** No step may begin for this time after a large step of the same lane, in milliseconds. */
+  /** Minimum delay after a large step before the same lane starts another step, in milliseconds. */
   readonly afterLargeStepMs: number;
 }
 
 interface LaneRules {
   /** Whether the lane is served in every turn. */
   readonly isUrgent?: true;
-  /** Estimated or reported work in one turn, in milliseconds. Default: {@link TURN_MS}. */
+  /** Budget for estimated or reported work per turn, in milliseconds. Default: {@link TURN_MS}. */
   readonly budgetMs?: number;
-  /** The lane pauses this many times as long as it has exceeded its budget. Default: 0. */
+  /** The lane pauses for this multiple of the time by which it exceeded its budget. Default: 0. */
   readonly pauseFactor?: number;
   /** Whether its steps allocate megabytes. See {@link Scheduler.throttle}. */
   readonly allocates?: true;
@@ -60,28 +61,28 @@ const LANES = {
   short: { isUrgent: true },
   /** Commands of the text protocol that neither append nor read records. */
   command: { isUrgent: true },
-  /** Connections that begin or end. */
+  /** Opening and closing connections. */
   connection: { isUrgent: true },
-  /** Partitions that are opened or recovered. They are unavailable until then. */
+  /** Opening or recovering partitions, which are unavailable until it completes. */
   takeover: { isUrgent: true },
   /** The steps of a checkpoint. Appends wait for it when the journal is full. */
   checkpoint: { isUrgent: true },
-  /** Requests and sessions with much to do. */
+  /** Long-running requests and sessions. */
   request: {},
-  /** Socket reads of long requests. */
+  /** Socket reads of large requests. */
   receive: { allocates: true },
   /** Large reads of logs. */
   read: { allocates: true },
-  /** Long values of JSON responses. They hold much memory, so they don't wait behind requests. */
+  /** Large values in JSON responses. They hold a lot of memory, so they do not queue behind requests. */
   encode: {},
   /**
-   * Decompression and scans of records. One batch can take many milliseconds. Then others get as long, because an
+   * Decompression and record scans. One batch can take many milliseconds. Other work then gets equal time, because an
    * append needs several turns.
    */
   decompress: { budgetMs: 8, pauseFactor: 1, allocates: true },
-  /** Copies of long messages. After each one, others get as long. */
+  /** Copies of large messages. After each one, other work gets equal time. */
   copy: { budgetMs: 0, pauseFactor: 1, allocates: true },
-  /** Reports. Their indivisible steps get a fifth of the time. */
+  /** Status reports. Their indivisible steps get at most a fifth of the time. */
   report: { budgetMs: 0, pauseFactor: 4 },
   /** Work that no client waits for. */
   background: {},
@@ -101,17 +102,17 @@ class LaneState {
   readonly pauseFactor: number;
   readonly allocates: boolean;
   readonly waiters: Waiter[] = [];
-  /** Estimates of the steps that have begun in this turn, and that the clock doesn't show yet. */
+  /** Estimated duration of the steps that started in this turn and are not yet reflected in the clock. */
   reservedMs = 0;
   /** Work that was reported in this turn. */
   spentMs = 0;
-  /** A pause that is too short to take yet. */
+  /** Accumulated pause that is still below the minimum. */
   owedMs = 0;
-  /** `null`: the lane is not paused. */
+  /** End of the current pause, or `null` if the lane is not paused. */
   pausedUntilMs: number | null = null;
   hasTimer = false;
   isThrottled = false;
-  /** When a step last allocated many megabytes. */
+  /** Time of the last step that allocated many megabytes. */
   largeStepMs = -Infinity;
 
   constructor({ allocates, budgetMs = TURN_MS, isUrgent, pauseFactor = 0 }: LaneRules) {
@@ -155,13 +156,13 @@ export class Scheduler {
   ) as Record<Lane, LaneState>;
   readonly #all = Object.values(this.#lanes);
   readonly #urgent = this.#all.filter(({ isUrgent }) => isUrgent);
-  /** The other lanes. The one that was served last is the last. */
+  /** The non-urgent lanes, least recently served first. */
   readonly #rotation = this.#all.filter(({ isUrgent }) => !isUrgent);
   #resting: (() => void)[] = [];
-  /** When the scheduled work of this turn began; `null`: there was none yet. */
+  /** Start of the scheduled work in this turn, or `null` if there has been none. */
   #startMs: number | null = null;
   #isTurnScheduled = false;
-  /** Until then only the urgent lanes are served; `null`: all are. */
+  /** End of the recovery period, in which only urgent lanes are served, or `null`. */
   #recoveryEndMs: number | null = null;
   #hasRecoveryTimer = false;
 
@@ -169,7 +170,7 @@ export class Scheduler {
     this.#clock = clock;
   }
 
-  /** Whether this turn's time is used up. Then work that has more to do waits for {@link next}. */
+  /** Whether this turn's time budget is exhausted. If so, the caller should yield with {@link next}. */
   get isTimeUp(): boolean {
     const nowMs = this.#clock.nowMs();
     if (this.#startMs === null) {
@@ -179,27 +180,27 @@ export class Scheduler {
     return nowMs - this.#startMs >= TURN_MS;
   }
 
-  /** Resolves in a later turn that belongs to the caller. */
+  /** Yields, and resolves in a later turn when the lane serves the caller. */
   next(lane: Lane): Promise<void> {
     return this.#wait(this.#lanes[lane], lane === "short" ? SHORT_STEP_MS : Infinity);
   }
 
-  /** {@link next} for a request that has done `steps` steps. Short requests pass long ones. */
+  /** {@link next} for a request that has completed `steps` steps. Short requests overtake long ones. */
   nextAfter(steps: number): Promise<void> {
     return this.next(steps <= SHORT_STEPS_MAX ? "short" : "request");
   }
 
-  /** Resolves in the next turn, without waiting in a lane. For a caller that only lets others go first. */
+  /** Yields until the next turn, without queuing in a lane. */
   rest(): Promise<void> {
     this.#scheduleTurn();
     return new Promise((resolve) => this.#resting.push(resolve));
   }
 
   /**
-   * Admits a step whose work follows an `await`. {@link isTimeUp} doesn't bound those: a thousand of them read the clock
-   * before the first one has taken any time.
+   * Admits a step whose work follows an `await`. {@link isTimeUp} cannot bound such steps, because a thousand of them
+   * could check the clock before the first one runs.
    *
-   * @returns `undefined` if the step may begin now. Otherwise it may begin when the promise resolves.
+   * @returns `undefined` if the step may start now, or a promise that resolves when it may start.
    */
   admit(lane: Lane, estimateMs: number): Promise<void> | undefined {
     const state = this.#lanes[lane];
@@ -210,20 +211,20 @@ export class Scheduler {
     return undefined;
   }
 
-  /** Reports that an admitted step has ended. The clock now shows its time, so the next step may begin in this turn. */
+  /** Reports that an admitted step has finished. The clock now reflects it, so another step may start in this turn. */
   finish(lane: Lane, estimateMs: number): void {
     const state = this.#lanes[lane];
     state.reservedMs = Math.max(0, state.reservedMs - estimateMs);
     if (state.waiters.length > 0 && !state.isThrottled && !this.isTimeUp) state.resumeFitting();
   }
 
-  /** Reports work that was done, in milliseconds. It may be computed from bytes. */
+  /** Charges completed work to a lane, in milliseconds. The value may be an estimate based on bytes. */
   spend(lane: Lane, workMs: number): void {
     this.#lanes[lane].spentMs += workMs;
     this.#scheduleTurn();
   }
 
-  /** Whether the reported work has used up the lane's budget, in this turn or by an earlier excess. */
+  /** Whether the lane is throttled or has exhausted its budget, in this turn or through an earlier overrun. */
   isSpent(lane: Lane): boolean {
     const state = this.#lanes[lane];
     return state.spentMs >= state.budgetMs || state.isThrottled || this.#isPaused(state);
@@ -234,7 +235,7 @@ export class Scheduler {
     this.#lanes[lane].largeStepMs = this.#clock.nowMs();
   }
 
-  /** Stops or resumes the lanes that allocate megabytes, until the next call. The garbage collector can catch up then. */
+  /** Stops or resumes the allocation-heavy lanes until the next call, so that the garbage collector can catch up. */
   throttle({ afterLargeStepMs, isStopped }: Throttle): void {
     const nowMs = this.#clock.nowMs();
     for (const state of this.#all) {
@@ -256,12 +257,12 @@ export class Scheduler {
       if (done !== undefined) await done;
       if (++count % ITEMS_PER_CHECK !== 0) continue;
       this.spend("background", ITEMS_PER_CHECK * ITEM_MS_MIN);
-      // Before the next item is taken: it may be removed during the wait.
+      // Yield before fetching the next item, because it may be removed during the wait.
       if (this.isTimeUp || this.isSpent("background")) await this.next("background");
     }
   }
 
-  /** Runs each step in a turn of its own, as background work, and returns their result. The first one runs at once. */
+  /** Runs each step in a separate turn as background work, and returns the result. The first step runs immediately. */
   async run<T>(steps: Iterator<void, T>): Promise<T> {
     for (;; await this.next("background")) {
       const { done, value } = steps.next();
@@ -297,7 +298,7 @@ export class Scheduler {
       for (const resume of this.#resting) resume();
       this.#resting = [];
     }
-    // Before the urgent lanes. Their steps run in any case, and could leave no time for this one.
+    // Serve this lane first. Urgent lanes always run, and could otherwise use up the turn's budget.
     const at = this.#rotation.findIndex(this.#isReady);
     if (at >= 0 && this.#recoveryEndMs !== null) this.#awaitRecovery(this.#recoveryEndMs - nowMs);
     else if (at >= 0) {
@@ -327,7 +328,7 @@ export class Scheduler {
     this.#scheduleTurn();
   }
 
-  /** Ends a lane's turn: work beyond its budget becomes a pause. */
+  /** Ends a lane's turn, and converts any work beyond its budget into a pause. */
   #settle(state: LaneState): void {
     state.owedMs += state.pauseFactor * Math.max(0, state.spentMs - state.budgetMs);
     state.spentMs = state.reservedMs = 0;

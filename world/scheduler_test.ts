@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { SimClock } from "../tests/sim/world/mod.ts";
 import { type Lane, TURN_MS } from "./scheduler.ts";
 
-/** A clock that advances by work, and records how much work each turn has had. */
+/** A clock that advances only through work, and records the work in each turn. */
 class WorkClock extends SimClock {
   readonly turnsMs: number[] = [0];
   #workedMs = 0;
@@ -33,7 +33,7 @@ class WorkClock extends SimClock {
   }
 }
 
-Deno.test("Scheduler bounds the work of all lanes together in each turn", async () => {
+Deno.test("Scheduler bounds the total work of all lanes in each turn", async () => {
   const clock = new WorkClock();
   const read = async () => {
     await clock.turns.admit("read", 1);
@@ -50,7 +50,7 @@ Deno.test("Scheduler bounds the work of all lanes together in each turn", async 
   assert.ok(Math.max(...clock.turnsMs.slice(1)) <= TURN_MS + 1, `${clock.turnsMs}`);
 });
 
-Deno.test("Scheduler gives each lane the same share, however many wait in another", async () => {
+Deno.test("Scheduler gives each lane equal time, regardless of another lane's backlog", async () => {
   const clock = new WorkClock();
   let requestSteps = 0;
   for (let i = 0; i < 100; i++) clock.workIn("request", 1000, () => requestSteps++);
@@ -58,7 +58,7 @@ Deno.test("Scheduler gives each lane the same share, however many wait in anothe
   assert.ok(await clock.settle(seen) <= 210);
 });
 
-Deno.test("Scheduler gives the waiters of a lane the same time", async () => {
+Deno.test("Scheduler gives the waiters of a lane equal time", async () => {
   const clock = new WorkClock();
   let steps = 0;
   clock.workIn("request", 1000, () => steps++);
@@ -66,7 +66,7 @@ Deno.test("Scheduler gives the waiters of a lane the same time", async () => {
   assert.ok(Math.abs(seen - 200) <= 10, `${seen}`);
 });
 
-Deno.test("Scheduler lets a short request and a resting session pass long requests", async () => {
+Deno.test("Scheduler lets a short request and a yielding session overtake long requests", async () => {
   const clock = new WorkClock();
   for (let i = 0; i < 100; i++) clock.workIn("request", 1000);
   const turnsFor = (wait: Promise<void>) => {
@@ -78,7 +78,7 @@ Deno.test("Scheduler lets a short request and a resting session pass long reques
   assert.ok(await turnsFor(clock.turns.nextAfter(1000)) >= 100);
 });
 
-Deno.test("Scheduler.admit() bounds steps that the clock doesn't show, in their order", async () => {
+Deno.test("Scheduler.admit() bounds steps that have not run yet, and preserves their order", async () => {
   const clock = new WorkClock();
   const turnOf: number[] = [];
   await clock.settle(Promise.all(Array.from({ length: 6 }, async (_, step) => {
@@ -97,7 +97,7 @@ Deno.test("Scheduler pauses a lane that has exceeded its budget, and no other", 
   assert.deepEqual([clock.nowMs(), turns.isSpent("decompress")], [30, false]);
 });
 
-Deno.test("Scheduler.forEach() yields although the clock stands still, and sees changes", async () => {
+Deno.test("Scheduler.forEach() yields even if the clock does not advance, and observes changes", async () => {
   const clock = new SimClock();
   const items = new Set(Array.from({ length: 3000 }, (_, i) => i));
   let visited = 0;
@@ -108,7 +108,7 @@ Deno.test("Scheduler.forEach() yields although the clock stands still, and sees 
   assert.equal(visited, 2999);
 });
 
-Deno.test("Scheduler serves only the urgent lanes for a while after a long step", async () => {
+Deno.test("Scheduler serves only the urgent lanes during the recovery period after a long step", async () => {
   const clock = new WorkClock(), { turns } = clock;
   const first = turns.next("request").then(() => clock.work(100));
   const second = turns.next("background").then(() => clock.nowMs());
@@ -119,7 +119,7 @@ Deno.test("Scheduler serves only the urgent lanes for a while after a long step"
   assert.deepEqual(await clock.settle(Promise.all([short, second])), [100, 105]);
 });
 
-Deno.test("Scheduler.throttle() stops the lanes that allocate, and no other", async () => {
+Deno.test("Scheduler.throttle() stops only the allocation-heavy lanes", async () => {
   const clock = new SimClock(), { turns } = clock;
   turns.throttle({ isStopped: true, afterLargeStepMs: 0 });
   const read = turns.admit("read", 1)?.then(() => clock.nowMs());

@@ -1,10 +1,10 @@
 /**
- * Limits how many tasks run at the same time.
+ * A counting semaphore.
  *
  * @module
  */
 
-/** Limits how many tasks run at the same time. The others wait, and run in the order in which they came. */
+/** Limits the number of concurrent tasks. Waiting tasks run in FIFO order. */
 export class Semaphore {
   #free: number;
   readonly #queue: (() => void)[] = [];
@@ -13,7 +13,7 @@ export class Semaphore {
     this.#free = count;
   }
 
-  /** Runs the work when it is its turn. */
+  /** Runs `work` once a permit is available. */
   async take<T>(work: () => Promise<T>): Promise<T> {
     if (this.#free > 0) this.#free--;
     else await new Promise<void>((resolve) => this.#queue.push(resolve));

@@ -1,5 +1,5 @@
 /**
- * Time limits for thousands of things at the same time.
+ * Coarse timers for thousands of concurrent timeouts.
  *
  * @module
  */
@@ -7,23 +7,23 @@
 import type { Clock } from "./clock.ts";
 import type { Timer } from "./event_loop.ts";
 
-/** Tasks that are due within so many milliseconds run together. */
+/** Timer resolution, in milliseconds. Tasks that are due within the same interval run together. */
 const RESOLUTION_MS = 50;
 
 /**
- * Timers that may be late by up to 50 ms. Those of about the same time share one timer of the clock, which takes several
- * microseconds to set and to cancel. Most time limits are cancelled.
+ * Timers that may fire up to 50 ms late. Timers with similar deadlines share one clock timer, which takes several
+ * microseconds to set and cancel. Most timeouts are cancelled before they fire.
  */
 export class SharedTimers {
   readonly #clock: Clock;
-  /** By the time at which they run, in units of {@link RESOLUTION_MS}. */
+  /** Tasks by deadline, in units of {@link RESOLUTION_MS}. */
   readonly #tasks: Map<number, Set<() => void>> = new Map();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Runs `task` once, `delayMs` from now or a little later. Each task must be a function of its own. */
+  /** Runs `task` once, at least `delayMs` from now. Each task must be a distinct function object. */
   after(delayMs: number, task: () => void): Timer {
     const nowMs = this.#clock.nowMs();
     const due = Math.ceil((nowMs + delayMs) / RESOLUTION_MS);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { SharedTimers } from "./shared_timers.ts";
 import { SimClock } from "../tests/sim/world/mod.ts";
 
-Deno.test("SharedTimers runs tasks when they are due, with few timers of the clock", async () => {
+Deno.test("SharedTimers runs tasks when they are due, using few clock timers", async () => {
   const clock = new SimClock();
   let timers = 0;
   const after = clock.after.bind(clock);
@@ -22,7 +22,7 @@ Deno.test("SharedTimers runs tasks when they are due, with few timers of the clo
   assert.ok(timers <= 2, `${timers} timers`);
 });
 
-Deno.test("SharedTimers runs a task that another one has not cancelled, and no cancelled one", async () => {
+Deno.test("SharedTimers skips a task that another due task cancels, and runs the rest", async () => {
   const clock = new SimClock();
   const shared = new SharedTimers(clock);
   const ran: string[] = [];

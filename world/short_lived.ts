@@ -1,8 +1,8 @@
 /**
- * Lists and maps for what lives as long as a request.
+ * Lists and maps for request-scoped objects, designed to avoid promotion by V8's garbage collector.
  *
- * V8 takes a young object for alive if an old one points to it, even a dead one. So one container in the old generation makes
- * all its items stay until a full collection. With thousands of partitions that was a hundred megabytes a second.
+ * V8 treats a young object as live if any old object points to it, even a dead one. A container in the old generation
+ * thus retains its items until a full collection. With thousands of partitions, that promoted 100 MB per second.
  *
  * @module
  */
@@ -10,24 +10,24 @@
 /** An empty list for {@link withItem}. */
 export const NO_ITEMS: readonly never[] = Object.freeze([]);
 
-/** In place of a literal. If the arrays of a literal often outlive a collection, V8 puts all later ones into the old generation. */
+/** Replaces an array literal. If a literal's arrays often survive a collection, V8 pretenures all later ones. */
 export function listOf<Item>(...items: Item[]): Item[] {
   return items;
 }
 
-/** Adds an item to a list that began as {@link NO_ITEMS}, and returns the list. An empty array would grow to seventeen items. */
+/** Appends to a list that started as {@link NO_ITEMS}, and returns it. A push to `[]` would allocate 17 slots. */
 export function withItem<Item>(list: readonly Item[], item: Item): readonly Item[] {
   if (list.length === 0) return listOf(item);
   (list as Item[]).push(item);
   return list;
 }
 
-/** It takes at least so many deletions until the entries are copied. */
+/** Minimum number of deletions before the entries are copied to a new map. */
 const DELETIONS_MIN = 16;
 
 /**
- * A map whose entries come and go. V8 replaces the table of such a `Map` every few changes, and the old table keeps its values
- * and points to the new one. So this begins with another `Map` now and then.
+ * A map with high churn. V8 replaces the hash table of such a `Map` every few changes, and the old table retains its
+ * values and points to the new one. This class breaks that chain by periodically switching to a new `Map`.
  */
 export class ShortLivedMap<Key, Value> {
   #map: Map<Key, Value> = new Map();
@@ -52,7 +52,7 @@ export class ShortLivedMap<Key, Value> {
     this.#deletions = 0;
   }
 
-  /** ⚠ After a deletion it may go on with the entries as they were then. */
+  /** ⚠ After a deletion, the iterator may continue over the entries as they were at that time. */
   [Symbol.iterator](): Iterator<[Key, Value]> {
     return this.#map.entries();
   }

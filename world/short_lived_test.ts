@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { NO_ITEMS, ShortLivedMap, withItem } from "./short_lived.ts";
 
-Deno.test("withItem() keeps the order, and leaves the shared empty list alone", () => {
+Deno.test("withItem() preserves the order, and does not modify the shared empty list", () => {
   assert.deepEqual(withItem(withItem(withItem<number>(NO_ITEMS, 1), 2), 3), [1, 2, 3]);
   assert.deepEqual(withItem(NO_ITEMS, 4), [4]);
 });
 
-Deno.test("ShortLivedMap has what a Map has, also after deletions within a loop over it", () => {
+Deno.test("ShortLivedMap behaves like a Map, even with deletions during iteration", () => {
   const map = new ShortLivedMap<number, string>(), plain = new Map<number, string>();
   for (let round = 1; round < 50; round++) {
     for (const each of [map, plain]) {

@@ -1,20 +1,20 @@
 /**
- * Tasks for the end of a turn of the event loop.
+ * Batches tasks that run at the end of an event loop turn.
  *
  * @module
  */
 
 import type { Clock } from "./clock.ts";
 
-/** Something with work for the end of the turn. An object that exists anyway costs less than a function for each time. */
+/** An object with work for the end of the turn. Passing an existing object is cheaper than allocating a closure. */
 export interface TurnTask {
-  /** ⚠ It must not throw: others wait behind it. */
+  /** ⚠ Must not throw, or the remaining tasks of the turn would not run. */
   endTurn(): void;
 }
 
 /**
- * Runs tasks as `Clock.soon` does, but calls that once for all tasks of a turn. Thousands of partitions may have
- * something to do in each.
+ * Runs tasks like `Clock.soon`, but with a single call for all tasks of a turn. Thousands of partitions may have work
+ * in each turn.
  */
 export class TurnTasks {
   readonly #clock: Pick<Clock, "soon">;
@@ -24,7 +24,7 @@ export class TurnTasks {
     this.#clock = clock;
   }
 
-  /** Runs the task after the I/O events that are already waiting, in the order of the calls. */
+  /** Runs the task after the I/O events that are already pending. Tasks run in the order in which they were added. */
   add(task: TurnTask): void {
     if (this.#tasks.push(task) === 1) this.#clock.soon(() => this.#run());
   }

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { TurnTasks } from "./turn_tasks.ts";
 
-Deno.test("TurnTasks runs the tasks of a turn together, and those that they add in the next one", () => {
+Deno.test("TurnTasks batches the tasks of a turn, and defers newly added ones to the next turn", () => {
   const turns: (() => void)[] = [];
   const tasks = new TurnTasks({ soon: (task) => void turns.push(task) });
   const done: string[] = [];

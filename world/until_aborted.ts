@@ -1,14 +1,14 @@
 /**
- * The one way for request code to wait for an abort.
+ * Waits for an abort. Request code must use this instead of adding its own listener.
  *
- * An exception in a listener of an `AbortSignal` has no caller, so it ends the process. Here the listener only resolves a
- * promise. The code that reacts runs in the caller's promise chain, and its exceptions fail the caller.
+ * An exception in an `AbortSignal` listener has no caller, so it crashes the process. This listener only resolves a
+ * promise. The reacting code runs in the caller's promise chain, where an exception fails only the caller.
  *
  * @module
  */
 
 /**
- * Resolves when one of the signals aborts, or when `work` settles. It leaves no listener behind, and never rejects.
+ * Resolves when one of the signals aborts or `work` settles. Removes its listeners, and never rejects.
  *
  * @example
  * ```ts

@@ -1,12 +1,12 @@
 /**
- * Async generators that can be left at any time.
+ * Async generators that can be cancelled at any time.
  *
  * @module
  */
 
 /**
- * Makes a generator that can be left while no value comes: `ending` aborts then. Without this, its `return` would wait for the
- * pending `next`.
+ * Creates a generator whose `return` aborts `ending`, so that it can be cancelled while it waits for a value. Otherwise
+ * `return` would wait for the pending `next`.
  */
 export function untilReturned<T>(
   make: (ending: AbortController) => AsyncGenerator<T, void, undefined>,

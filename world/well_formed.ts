@@ -1,15 +1,15 @@
 /**
- * Checks text that is stored as UTF-8. A JavaScript string may contain half of a surrogate pair, for example where
- * `slice` cut an emoji. UTF-8 can't express that, so an encoder writes U+FFFD instead. Then the text that is read back
- * differs, and two different topic names could become the same.
+ * Validates strings that are stored as UTF-8. A JavaScript string may contain a lone surrogate, for example after
+ * `slice` splits an emoji. UTF-8 cannot represent it, so an encoder substitutes U+FFFD. The string then changes on a
+ * round trip, and two different topic names could collide.
  *
  * @module
  */
 
-/** How much of a refused text the message shows, in UTF-16 units. */
+/** Maximum length of the excerpt in an error message, in UTF-16 code units. */
 const SHOWN_LENGTH_MAX = 60;
 
-/** Why UTF-8 can't hold the text and what to do about it, or `null` if the text is fine. */
+/** Returns an error message if the string cannot be encoded as UTF-8, or `null` if it can. */
 export function textProblem(text: string, what: string): string | null {
   if (text.isWellFormed()) return null;
   const at = text.search(/\p{Surrogate}/u);
@@ -18,23 +18,23 @@ export function textProblem(text: string, what: string): string | null {
   const shown = `${from > 0 ? "…" : ""}${JSON.stringify(text.slice(from, to))}${
     to < text.length ? "…" : ""
   }`;
-  return `${what} can't be kept as it is: ${shown} has half of a surrogate pair at index ${at}, and UTF-8 has ` +
-    `no bytes for that. Cut strings between characters ([...text]), or call toWellFormed() first.`;
+  return `${what} cannot be encoded as UTF-8: ${shown} has a lone surrogate at index ${at}. ` +
+    `Split strings at code points ([...text]), or call toWellFormed() first.`;
 }
 
 /**
- * Why `value` is not acceptable as bytes, or `null` if it is. An untyped program may pass anything. Other views and
- * objects have a different length or none, so something else would be stored.
+ * Returns an error message if `value` is not a `Uint8Array`, or `null` if it is. An untyped caller may pass anything,
+ * and other views or objects would be stored incorrectly because their length differs or is missing.
  */
 export function bytesProblem(value: unknown, what: string): string | null {
   if (value instanceof Uint8Array) return null;
-  // An array from another realm (a test's, an iframe's) is fine, too.
+  // Also accept an array from another realm, such as a test runner or an iframe.
   if (ArrayBuffer.isView(value) && Object.prototype.toString.call(value) === UINT8_ARRAY) {
     return null;
   }
-  return `${what} is a text or a Uint8Array, not ${
+  return `${what} must be a string or a Uint8Array, not ${
     kindOf(value)
-  }: make one of it, by JSON.stringify() say.`;
+  }: serialize it first, for example with JSON.stringify().`;
 }
 
 const UINT8_ARRAY = "[object Uint8Array]";

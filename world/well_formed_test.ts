@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { textProblem } from "./well_formed.ts";
 
-Deno.test("textProblem() finds half of a surrogate pair at any place, and shows it escaped", () => {
+Deno.test("textProblem() finds a lone surrogate at any position, and shows it escaped", () => {
   for (const good of ["", "plain", "ü", "🎉", "a🎉b", "\ufffd", "\ue000"]) {
     assert.equal(textProblem(good, "A key"), null);
   }
@@ -15,8 +15,8 @@ Deno.test("textProblem() finds half of a surrogate pair at any place, and shows 
   ];
   for (const [text, at] of bad) {
     const misfit = textProblem(text, "A key")!;
-    assert.match(misfit, /^A key can't be kept .*\\ud8|^A key can't be kept .*\\udf/);
-    assert(misfit.includes(`at index ${at},`), misfit);
+    assert.match(misfit, /^A key cannot be encoded .*\\ud8|^A key cannot be encoded .*\\udf/);
+    assert(misfit.includes(`at index ${at}.`), misfit);
     assert(misfit.isWellFormed() && misfit.length < 400, misfit);
   }
 });

@@ -1,5 +1,5 @@
 /**
- * Everything outside the program, in one value. A node is constructed from this and its configuration.
+ * The injected environment. A node is constructed from a `World` and its configuration.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import type { Network } from "./network.ts";
 import type { Random } from "./random.ts";
 import type { Logger } from "./logger.ts";
 
-/** What a node gets besides its configuration. */
+/** All of a node's access to the outside world. */
 export interface World {
   clock: Clock;
   random: Random;
@@ -18,9 +18,9 @@ export interface World {
   disk: Disk;
   logger: Logger;
   /**
-   * The machine's fast CRC-32C, if it has one. Else storage/common/crc32c.ts is used, which describes the arguments.
+   * A hardware-accelerated CRC-32C, if available. The fallback, storage/common/crc32c.ts, documents the arguments.
    */
   crc32c?: (bytes: Uint8Array, start: number, end: number, seed: number) => number;
-  /** Identifies this boot of the machine. If it is unchanged after a restart, only the process died. */
+  /** The host's boot id. If it is unchanged after a restart, only the process crashed, and not the host. */
   bootId?: string;
 }

@@ -12,7 +12,7 @@
  */
 
 import { parseArgs } from "node:util";
-import type { TopicState } from "../../client/report_types.ts";
+import type { TopicState } from "../../client/wire/report_types.ts";
 import { KeyMap } from "../../server/features/compaction/mod.ts";
 import { askOnce, pause } from "../../tests/cluster/mod.ts";
 import { peakBytesOf, residentBytesOf } from "../../tests/process_usage.ts";

@@ -1,6 +1,6 @@
 /**
- * The requests of `walrus bench` in Kafka's protocol: batches and fetches. They use partition 0 of a topic. Any node
- * serves them, whichever leads the partition.
+ * The Kafka requests of `walrus bench`: Produce and Fetch. They use partition 0 of a topic. Any node serves them, even
+ * if it isn't the partition leader.
  *
  * @module
  */
@@ -20,12 +20,12 @@ import type { LoadRequest } from "./load.ts";
 const COMMON = { clientId: "walrus-bench", correlationId: 0 } as const;
 const PRODUCE = { ...COMMON, api: "Produce", version: 8 } as const;
 export const FETCH = { ...COMMON, api: "Fetch", version: 11 } as const;
-/** Bytes before a Produce's error code, without the topic: correlation id, two counts, the name's length, partition. */
-const ERROR_CODE_AT = 4 + 4 + 2 + 4 + 4;
+/** Position of the error code in a Produce response, excluding the topic name. */
+const ERROR_CODE_AT = 4 + 4 + 2 + 4 + 4; // correlation id, topic count, name length, partition count, partition
 const PRODUCE_TIMEOUT_MS = 30_000;
 const NO_PRODUCER = { producerId: -1n, epoch: -1, sequence: -1 } as const;
 
-/** Logs in with SASL/PLAIN, if there is a password. @throws {FailureError} if the node refuses it. */
+/** Authenticates with SASL/PLAIN if a password is set. @throws {FailureError} if authentication fails. */
 export async function logIn(
   connection: Connection,
   { password, user = "" }: Pick<ClientOptions, "password" | "user">,
@@ -36,11 +36,11 @@ export async function logIn(
   const authBytes = new TextEncoder().encode(`\0${user}\0${password}`);
   const { errorCode, errorMessage } = await kafka.ask("SaslAuthenticate", 0, { authBytes });
   if (errorCode !== 0) {
-    throw new FailureError(`${connection.remote} refused the login: ${errorMessage}`);
+    throw new FailureError(`Authentication failed at ${connection.remote}: ${errorMessage}`);
   }
 }
 
-/** A Produce with `acks=all` of one batch, which has the payload `count` times. */
+/** Builds a Produce request with `acks=all` and one batch that contains the payload `count` times. */
 export function produceRequest(
   topic: string,
   { count, payload, timestampMs }: { count: number; payload: Uint8Array; timestampMs: number },
@@ -55,12 +55,12 @@ export function produceRequest(
       if (getInt16(bytes, start + ERROR_CODE_AT + topic.length) === 0) return "ok";
       const { responses } = decodeResponse(PRODUCE, bytes.subarray(start, end));
       const { errorCode, errorMessage } = responses[0]!.partitionResponses[0]!;
-      throw new FailureError(`A Produce failed with error code ${errorCode}: ${errorMessage}`);
+      throw new FailureError(`Produce failed with error code ${errorCode}: ${errorMessage}`);
     },
   };
 }
 
-/** A Fetch, with its length. */
+/** Builds a Fetch request, including its length prefix. */
 export function fetchRequest(body: SentRequest<"Fetch">): Uint8Array {
   return framed(encodeRequest(FETCH, body));
 }

@@ -1,6 +1,6 @@
 /**
- * `walrus bench`: puts load on a cluster and measures it. Only the command's flags are loaded here; `bench.ts` is loaded
- * when the command runs.
+ * `walrus bench`: a load generator that measures throughput and latency. This module loads only the command's flags.
+ * `bench.ts` is imported when the command runs.
  *
  * @module
  */

@@ -1,7 +1,7 @@
 /**
- * Open-loop load on one connection. Requests are due at fixed times, even if earlier ones have no answer yet, and the
- * latency counts from the time when a request was due. If a node stalls, all requests that were due meanwhile count as
- * slow. A closed loop would send one request, wait, and count only that one (coordinated omission).
+ * Open-loop load on one connection. Requests are scheduled at fixed times, regardless of outstanding responses, and
+ * latency is measured from the scheduled time. If a node stalls, all requests scheduled during the stall count as slow.
+ * A closed loop would send one request, wait, and count only that one (coordinated omission).
  *
  * @module
  */
@@ -15,28 +15,28 @@ export interface OpenLoadOptions {
   connection: Connection;
   clock: Clock;
   request: LoadRequest;
-  /** Time between two requests of this connection. */
+  /** Interval between requests on this connection. */
   intervalMs: number;
-  /** When the first request is due. */
+  /** Scheduled time of the first request. */
   startMs: number;
-  /** Requests in flight at most. Further ones wait, and that time counts as latency. */
+  /** Maximum number of requests in flight. Further requests wait, and the wait counts as latency. */
   inFlightMax: number;
   sink: LatencySink;
 }
 
-/** Requests per write at most. */
+/** Maximum number of requests per write. */
 const GROUP_MAX = 64;
 
-/** Sends the requests that are due at each `pump()`, until `stop()`. `run()` reads the answers. */
+/** Sends the due requests on each `pump()`, until `stop()` is called. `run()` reads the responses. */
 export class OpenLoad {
-  /** Number of answers `OK`. The first `EMPTY` stops the load. */
+  /** Number of `OK` responses. The first `EMPTY` response stops the load. */
   answered = 0;
   readonly #options: OpenLoadOptions;
-  /** Requests for one write, one after the other: up to `GROUP_MAX`. */
+  /** Concatenated requests for one write: up to `GROUP_MAX` copies. */
   readonly #requests: Uint8Array;
   readonly #reader: FrameReader;
   #sent = 0;
-  /** Number of requests that have an answer. */
+  /** Number of requests that have received a response. */
   #settled = 0;
   #isWriting = false;
   #isStopped = false;
@@ -49,12 +49,12 @@ export class OpenLoad {
     this.#reader = new FrameReader({ isBigEndian });
   }
 
-  /** Sends the requests that are due. If a write is in progress, it sends them afterwards. */
+  /** Sends the due requests. If a write is in progress, they are sent after it. */
   pump(): void {
     if (!this.#isWriting && !this.#isStopped) void this.#sendDue();
   }
 
-  /** Resolves after `stop()` and all answers. @throws {FailureError} if an answer is an error. */
+  /** Resolves after `stop()` and the last response. @throws {FailureError} on an error response. */
   async run(): Promise<void> {
     const { connection, clock } = this.#options;
     while (!this.#isStopped || this.#settled < this.#sent) {
@@ -72,7 +72,7 @@ export class OpenLoad {
   /** Stops sending. */
   stop(): void {
     this.#isStopped = true;
-    // No answer will come, so close the connection to end the read.
+    // No response is outstanding, so close the connection to interrupt the read.
     if (this.#settled === this.#sent) this.#options.connection.close();
   }
 
@@ -113,7 +113,7 @@ export class OpenLoad {
     return count;
   }
 
-  /** Records latencies. Answers come in the order of the requests, so their number says when each one was due. */
+  /** Records latencies. Responses arrive in request order, so the sequence number gives the scheduled time. */
   #settle(answers: number, nowMs: number): void {
     const { startMs, intervalMs, sink } = this.#options;
     for (let i = 0; i < answers; i++) {
@@ -122,7 +122,7 @@ export class OpenLoad {
   }
 }
 
-/** Calls `turn` in each round of the event loop, until it is stopped. */
+/** Calls `turn` in each event loop turn until it is stopped. */
 export class Pacer {
   readonly #turn: () => void;
   #isStopped = false;
@@ -132,8 +132,8 @@ export class Pacer {
   }
 
   /**
-   * Resolves after `stop()`. This keeps a core busy, because a timer may be two milliseconds late, and the measurement
-   * would count that as the node's latency.
+   * Resolves after `stop()`. Busy-polls on one core, because a timer can fire two milliseconds late, and the benchmark
+   * would attribute that delay to the node.
    */
   async run(): Promise<void> {
     while (!this.#isStopped) {

@@ -1,6 +1,6 @@
 /**
- * TLS, users and passwords, for commands that connect to a cluster and for nodes: flags, environment variables, and the
- * files that they name.
+ * TLS and authentication options for nodes and for client commands: the flags, their environment variables, and the
+ * files that they refer to.
  *
  * @module
  */
@@ -13,24 +13,24 @@ import { ownerAccessOf } from "./owner_socket.ts";
 import { promptSecretAtTerminal } from "./secret.ts";
 import type { Output } from "./terminal.ts";
 
-/** The flags as the parser returns them. An empty environment variable counts as unset. */
+/** The parsed flags. An empty environment variable counts as unset. */
 export interface AccessFlags {
   tlsCa?: string;
   user?: string;
   passwordFile?: string;
-  /** Data directory of the node that is asked. It replaces the address, TLS and the login. */
+  /** Data directory of a local node. Overrides the address, TLS and credentials. */
   dataDir?: string;
 }
 
-/** The client options that give access to a cluster. */
+/** The client options for connecting and authenticating to a cluster. */
 export type Access = Pick<ClientOptions, "network" | "password" | "tls" | "user">;
 
-/** Makes `--tls-ca`, for nodes and for commands that connect to nodes. */
+/** Creates the `--tls-ca` option, for nodes and client commands. */
 export function tlsCaOption(description: string): Option {
   return new Option("--tls-ca <path>", description).env("WALRUS_TLS_CA");
 }
 
-/** Makes `--password-file`, for nodes and for commands that connect to nodes. */
+/** Creates the `--password-file` option, for nodes and client commands. */
 export function passwordFileOption(description: string): Option {
   return new Option("--password-file <path>", description).env("WALRUS_PASSWORD_FILE");
 }
@@ -38,16 +38,16 @@ export function passwordFileOption(description: string): Option {
 /** Adds the flags that {@link accessOf} reads. */
 export function addAccessOptions(command: Command): Command {
   return command
-    .addOption(tlsCaOption("use TLS, and trust nodes of this CA"))
+    .addOption(tlsCaOption("use TLS, and trust this CA certificate"))
     .addOption(new Option("--user <name>", "log in as this user").env("WALRUS_USER"))
-    .addOption(passwordFileOption("file with the user's password, or the cluster's"));
+    .addOption(passwordFileOption("file with the user or cluster password"));
 }
 
 /**
- * Reads the files that the flags name.
+ * Builds the client options from the flags, and reads the files that they refer to.
  *
- * @param promptPassword Called for a user without a password file.
- * @throws {FailureError} if a file can't be read, or has the wrong format.
+ * @param promptPassword Called if a user is set without a password file.
+ * @throws {FailureError} if a file is unreadable or malformed.
  */
 export function accessOf(
   { dataDir, tlsCa, ...login }: AccessFlags,
@@ -68,43 +68,43 @@ function loginOf(
   return user ? { user, password: promptPassword(user) } : {};
 }
 
-/** Asks for a user's password, if standard input is a terminal. @throws {FailureError} otherwise. */
+/** Returns a function that prompts for a user's password. It throws `FailureError` if stdin is not a terminal. */
 export function passwordPrompt(output: Pick<Output, "error">): (user: string) => string {
   return (user) => {
-    if (Deno.stdin.isTerminal()) return promptSecretAtTerminal(output, `Password of ${user}: `);
-    throw new FailureError(`The password of ${user} is missing: give --password-file <path>.`);
+    if (Deno.stdin.isTerminal()) return promptSecretAtTerminal(output, `Password for ${user}: `);
+    throw new FailureError(`No password for user ${user}: specify --password-file <path>.`);
   };
 }
 
-/** Reads one password per line. A node or client sends the first one; a node accepts any of them. @throws {FailureError} */
+/** Reads one password per line. Senders use the first one; a node accepts any of them. @throws {FailureError} */
 export function readPasswords(path: string): string[] {
   const lines = passwordText(path).split(/\r?\n/).filter((line) => line !== "");
   if (lines.length === 0) {
-    throw new FailureError(`--password-file ${path} is empty: write one password per line.`);
+    throw new FailureError(`--password-file ${path} is empty: expected one password per line.`);
   }
   for (const [i, line] of lines.entries()) {
     if (new TextEncoder().encode(line).length <= MAX_PASSWORD_BYTES) continue;
     throw new FailureError(
-      `--password-file ${path}: line ${i + 1} has more than ${MAX_PASSWORD_BYTES} bytes.`,
+      `--password-file ${path}: line ${i + 1} exceeds ${MAX_PASSWORD_BYTES} bytes.`,
     );
   }
   return lines;
 }
 
-/** Reads the PEM file that a flag names. @throws {FailureError} */
+/** Reads the PEM file that a flag refers to. @throws {FailureError} */
 export function readPem(flag: string, path: string): string {
   const text = new TextDecoder().decode(readFile(flag, path));
   if (text.includes("-----BEGIN ")) return text;
-  throw new FailureError(`${flag} ${path} is not a PEM file: it has no line -----BEGIN …-----.`);
+  throw new FailureError(`${flag} ${path} is not a PEM file: no -----BEGIN …----- line found.`);
 }
 
-/** Refuses bytes that are not UTF-8. They would all decode to the same character, so that wrong passwords would match. */
+/** Rejects invalid UTF-8. Invalid bytes would all decode to U+FFFD, so different passwords could match. */
 function passwordText(path: string): string {
   const bytes = readFile("--password-file", path);
   try {
     return new TextDecoder("utf-8", { fatal: true }).decode(bytes);
   } catch {
-    throw new FailureError(`--password-file ${path} is not text in UTF-8.`);
+    throw new FailureError(`--password-file ${path} is not valid UTF-8.`);
   }
 }
 

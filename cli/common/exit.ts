@@ -1,5 +1,5 @@
 /**
- * Exit codes, and errors as one line of text.
+ * Exit codes, and one-line formatting of errors.
  *
  * @module
  */
@@ -8,32 +8,32 @@ import { CommanderError } from "commander";
 import { ClientError, OutcomeUnknownError } from "../../client/errors.ts";
 import { DiskError, errorMessage, NetworkError, printableText } from "../../world/mod.ts";
 
-/** Exit codes, for scripts. The README lists them. */
+/** Exit codes of all commands. They are documented, and scripts depend on them. */
 export const EXIT = {
   ok: 0,
   /** The node, the connection or the disk reported an error. */
   failure: 1,
-  /** The command line is wrong. Nothing was done. */
+  /** The command line is invalid. No action was taken. */
   usage: 2,
-  /** There is nothing to read now. */
+  /** No messages are available. */
   empty: 3,
-  /** The answer was lost: the command may have taken effect or not. */
+  /** The response was lost, so the command may or may not have taken effect. */
   unknown: 4,
 } as const;
 
-/** The command line is wrong in a way that the parser doesn't check. */
+/** The command line is invalid in a way that the parser doesn't detect. */
 export class UsageError extends Error {
   override readonly name = "UsageError";
 }
 
-/** A command failed. The message explains it fully, without a stack trace. */
+/** A command failed. The message is self-contained and is printed without a stack trace. */
 export class FailureError extends Error {
   override readonly name = "FailureError";
 }
 
-/** Errors whose message is written for users. */
+/** Error classes whose messages are written for users. */
 const EXPLAINED_ERRORS = [ClientError, DiskError, FailureError, NetworkError, UsageError];
-/** The same, by name, for classes of parts that not every command loads. */
+/** More such classes, listed by name because not every command loads their modules. */
 const EXPLAINED_NAMES: ReadonlySet<string> = new Set([
   "CorruptionError",
   "DiskFullError",
@@ -51,22 +51,22 @@ const EXPLAINED_NAMES: ReadonlySet<string> = new Set([
   "UnstableDiskError",
 ]);
 
-/** What a node tells programs that must log in, and what it means here. */
+/** The node's error for an unauthenticated client. The CLI replaces it with `LOGIN_HINT`. */
 const LOGIN_NEEDED = "password required: send AUTH <password> first";
 const LOGIN_HINT =
-  "log in first, with --user <name> and --password-file <path> (without --user: the cluster's password)";
+  "authentication required: specify --user <name> and --password-file <path> (omit --user for the cluster password)";
 
-/** What to do after an error whose message has these words. The client's message is written for programs. */
+/** CLI-specific advice, appended to a client error whose message contains the given text. */
 const HINTS: readonly (readonly [words: string, hint: string])[] = [
-  ["does not speak TLS", " If no node there does, leave out --tls-ca (or WALRUS_TLS_CA)."],
-  ["during the TLS handshake", " If not, leave out --tls-ca (or WALRUS_TLS_CA)."],
+  ["does not use TLS", " To connect without TLS, omit --tls-ca and unset WALRUS_TLS_CA."],
+  ["during the TLS handshake", " If not, omit --tls-ca and unset WALRUS_TLS_CA."],
   [
-    "nothing listens there",
-    " Start a node (serve --dev starts one to try), or name another one with --addr.",
+    "no process is listening",
+    " Start a node (for example with serve --dev), or specify another node with --addr.",
   ],
 ];
 
-/** Returns why the system refused a file, in its own words. What the runtime adds to them is about its calls. */
+/** Returns the operating system's text for a file error, without the call details that the runtime appends. */
 export function systemReason(error: unknown): string {
   return errorMessage(error).split(" (os error ")[0]!;
 }
@@ -81,8 +81,8 @@ export function exitCodeOf(error: unknown): number {
 }
 
 /**
- * Describes an error in one line for stderr. Only an internal error gets a stack trace, and only with `withStack`. The text
- * may come from a server, so unprintable characters are escaped.
+ * Formats an error as one line for stderr. Only internal errors include a stack trace, and only with `withStack`.
+ * Unprintable characters are escaped, because the text may come from a server.
  */
 export function describeError(error: unknown, options: { withStack: boolean }): string {
   return textOf(error, options).split("\n").map(printableText).join("\n");

@@ -1,5 +1,5 @@
 /**
- * What all commands share: exit codes, flag values, the terminal, and the parser's settings. Uses `client/` and `server/`.
+ * Code shared by all commands: exit codes, flag parsers, terminal I/O and parser setup. Uses `client/` and `server/`.
  *
  * @module
  */

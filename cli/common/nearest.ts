@@ -1,10 +1,10 @@
 /**
- * Guesses which word a person meant.
+ * Suggests the closest match for a mistyped word.
  *
  * @module
  */
 
-/** Words that differ by more edits than this are not similar. */
+/** Maximum edit distance of a suggestion. */
 const EDITS_MAX = 2;
 
 /** Returns the candidate most similar to `word`, ignoring case, or `undefined` if none is similar. */
@@ -24,7 +24,7 @@ export function nearest(word: string, candidates: readonly string[]): string | u
   return best;
 }
 
-/** Number of insertions, deletions and replacements that turn `from` into `to` (Levenshtein). */
+/** Returns the Levenshtein distance between `from` and `to`. */
 function editDistance(from: string, to: string): number {
   let row = Array.from({ length: to.length + 1 }, (_, i) => i);
   for (let i = 1; i <= from.length; i++) {

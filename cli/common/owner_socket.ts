@@ -1,8 +1,8 @@
 /**
- * The Unix socket in a node's data directory, through which `--data-dir` reaches that node.
+ * The Unix socket in a node's data directory, which commands with `--data-dir` use to connect to that node.
  *
- * ⛔ The owner token is sent to this socket only. Any local user can listen on a TCP port, but only who may write to the
- * directory can listen here.
+ * ⛔ Send the owner token only to this socket. Any local user can listen on a TCP port, but listening here requires
+ * write access to the directory.
  *
  * @module
  */
@@ -16,16 +16,16 @@ import { readOwnerToken } from "./owner_token.ts";
 
 const FILE_NAME = "owner.sock";
 
-/** Stands for the socket where a client needs an address. Nodes accept its host in HTTP requests. */
+/** Placeholder for the socket where a client requires an address. Nodes accept its host in HTTP requests. */
 export const OWNER_SOCKET_ADDRESS: Readonly<Address> = { host: "localhost", port: 0 };
 
-/** Creates the socket. Call it while the directory is locked. @throws the runtime's errors. */
+/** Creates the socket. The caller must hold the directory lock. @throws runtime errors unchanged. */
 export async function listenOnOwnerSocket(dataDir: string): Promise<UnixListener> {
   const { listenOnUnixSocket } = await import("../../world/real/unix_socket.ts");
   return await listenOnUnixSocket(join(dataDir, FILE_NAME));
 }
 
-/** Whether a node has created its socket in the directory. */
+/** Returns whether the directory contains a node's socket. */
 export function hasOwnerSocket(dataDir: string): boolean {
   try {
     Deno.lstatSync(join(dataDir, FILE_NAME));
@@ -36,7 +36,7 @@ export function hasOwnerSocket(dataDir: string): boolean {
 }
 
 /**
- * Returns client options with full access at the directory's node. They lead there, whatever address the client has.
+ * Returns client options for superuser access to the directory's node. They override the client's address.
  *
  * @throws {FailureError} if the token can't be read.
  */
@@ -47,7 +47,7 @@ export function ownerAccessOf(dataDir: string): Pick<ClientOptions, "network" | 
     try {
       return await connectToUnixSocket(path);
     } catch (error) {
-      const advice = `Is the node of ${dataDir} running on this machine?`;
+      const advice = `Is the node for ${dataDir} running on this host?`;
       throw new NetworkError(
         "Other",
         `Can't connect to ${path}: ${systemReason(error)}. ${advice}`,

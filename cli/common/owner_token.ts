@@ -1,6 +1,6 @@
 /**
- * The token in a node's data directory. Whoever can read the directory has full access at that node: so the first user
- * can be made there, and nobody is locked out for good.
+ * The owner token in a node's data directory. Anyone who can read it has superuser access to that node. This lets an
+ * operator create the first user, and recover from a lockout.
  *
  * @module
  */
@@ -12,11 +12,11 @@ const FILE_NAME = "owner.token";
 const TOKEN_BYTES = 32;
 const FILE_BYTES_MAX = 1024;
 
-/** Replaces the token. Only the node's own user can read it. Called at each start. */
+/** Writes a new token, readable only by the node's OS user. Called at each startup. */
 export function writeOwnerToken(dataDir: string): string {
   const token = crypto.getRandomValues(new Uint8Array(TOKEN_BYTES)).toHex();
   const path = join(dataDir, FILE_NAME);
-  // ⛔ The mode counts only for a new file.
+  // ⛔ Remove the old file first, because `mode` applies only to a new file.
   try {
     Deno.removeSync(path);
   } catch (error) {
@@ -33,21 +33,21 @@ export function readOwnerToken(dataDir: string): string {
     return readRegularFile(path).trim();
   } catch (error) {
     const hint = error instanceof Deno.errors.PermissionDenied
-      ? "Run this as root, or as the node's own user."
-      : "Give the data directory of a running node on this machine.";
+      ? "Run this command as root or as the node's OS user."
+      : "Specify the data directory of a node that is running on this host.";
     throw new FailureError(
-      `Can't read ${path}, which a node writes when it starts: ${systemReason(error)}. ${hint}`,
+      `Can't read the owner token ${path}: ${systemReason(error)}. ${hint}`,
     );
   }
 }
 
-/** Follows no link: root may run this, and the node's user could point the name at a file that only root may read. */
+/** Doesn't follow symlinks. The caller may be root, and the node's OS user could link to a file only root can read. */
 function readRegularFile(path: string): string {
   const named = Deno.lstatSync(path);
-  if (!named.isFile) throw new Error("it is not a regular file");
+  if (!named.isFile) throw new Error("not a regular file");
   using file = Deno.openSync(path);
   const { dev, ino } = file.statSync();
-  if (dev !== named.dev || ino !== named.ino) throw new Error("it was replaced just now");
+  if (dev !== named.dev || ino !== named.ino) throw new Error("the file was replaced concurrently");
   const bytes = new Uint8Array(FILE_BYTES_MAX);
   return new TextDecoder().decode(bytes.subarray(0, file.readSync(bytes) ?? 0));
 }

@@ -1,5 +1,5 @@
 /**
- * Settings of the command parser and its error messages, for the command line and for the prompt.
+ * Configuration and error messages of the command parser, for the command line and the interactive shell.
  *
  * @module
  */
@@ -8,24 +8,24 @@ import { type Argument, type Command, Help, type Option } from "commander";
 import { withoutUrlSecrets } from "../../world/printable.ts";
 import type { Output } from "./terminal.ts";
 
-/** Lines that one command's help may have: one screen. */
+/** Maximum length of a command's help, so that it fits on one screen. */
 export const HELP_LINES_MAX = 44;
-/** Width of the help, unless a terminal is wider. */
+/** Width of the help text, unless the terminal is wider. */
 export const HELP_COLUMNS = 80;
 
-/** Returns the command and all commands below it. */
+/** Returns the command and all its subcommands, recursively. */
 export function withSubcommands(command: Command): Command[] {
   return [command, ...command.commands.flatMap(withSubcommands)];
 }
 
-/** Where a command's parser writes help and errors. */
+/** Destinations for a parser's help and error output. */
 export interface ParserOutput {
   output: Output;
-  /** Called with an error message: one line, without a line feed. */
+  /** Called with a one-line error message, without a trailing newline. */
   complain: (line: string, command: Command) => void;
 }
 
-/** Configures a command: the parser doesn't exit the process, an error is one line, the help omits upper-case names. */
+/** Configures a command so that it never exits the process, prints one-line errors, and hides upper-case aliases. */
 export function prepare(command: Command, { output, complain }: ParserOutput): void {
   command
     .exitOverride()
@@ -42,7 +42,7 @@ export function prepare(command: Command, { output, complain }: ParserOutput): v
       getOutHelpWidth: () => Math.max(output.columns ?? HELP_COLUMNS, HELP_COLUMNS),
       outputError: (text) => complain(withoutUrlSecrets(oneLine(text)), command),
     })
-    // The parser answers `help` for a wrong word with the whole help, and doesn't say why.
+    // For `help` with an unknown command, the parser prints the full help without an explanation.
     .addHelpText("before", ({ error }) => {
       const [help, word] = command.args;
       const isWrong = error && help === "help" && word !== undefined;
@@ -50,17 +50,17 @@ export function prepare(command: Command, { output, complain }: ParserOutput): v
     });
 }
 
-/** Name of the root command at the prompt, where nobody types it. */
+/** Internal name of the root command in the interactive shell. Users never type it. */
 export const UNTYPED_ROOT = "(prompt)";
 
-/** Returns a command as it is typed: `walrus cli put`, or `put` at the prompt. */
+/** Returns the full command path: `walrus cli put`, or `put` in the interactive shell. */
 export function pathOf(command: Command): string {
   if (command.name() === UNTYPED_ROOT) return "";
   const parent = command.parent === null ? "" : pathOf(command.parent);
   return `${parent} ${command.name()}`.trim();
 }
 
-/** Adds the command's name in capitals as an alias, as the protocol spells it. */
+/** Adds the upper-case name as an alias, matching the text protocol. */
 export function inCapitalsToo(command: Command): Command {
   return command.alias(command.name().toUpperCase());
 }
@@ -79,19 +79,19 @@ function oneLine(text: string): string {
   return text.replace(/^error: /, "").trim().replace(/\s*\n\s*/g, " ");
 }
 
-/** A command's name and arguments for the list of commands. Leaves out the upper-case alias. */
+/** Returns a command's name and arguments for the command list, without the upper-case alias. */
 function termOf(command: Command): string {
   const words = command.commands.length > 0 ? [] : command.registeredArguments.map(wordOf);
   return [command.name(), ...words].join(" ");
 }
 
-/** Returns an argument as the help shows it: `<topic>`, `[message...]`. */
+/** Formats an argument for the help text: `<topic>`, `[message...]`. */
 export function wordOf(argument: Argument): string {
   const name = `${argument.name()}${argument.variadic ? "..." : ""}`;
   return argument.required ? `<${name}>` : `[${name}]`;
 }
 
-/** Leaves out the environment variable, which the help explains at its end, and quotes around default values. */
+/** Omits the environment variable, which the help lists at the end, and the quotes around default values. */
 function descriptionOf(option: Option): string {
   return new Help().optionDescription(option).replace(/ \(env: \w+\)$/, "")
     .replace(/, env: \w+\)$/, ")").replaceAll('"', "");

@@ -1,5 +1,5 @@
 /**
- * Reads a password that somebody types, without showing it.
+ * Reads a password from the terminal without echo.
  *
  * @module
  */
@@ -14,21 +14,21 @@ const CTRL_C = "\x03";
 const CTRL_D = "\x04";
 const CTRL_U = "\x15";
 
-/** Asks for a secret on the terminal that is standard input. @throws {FailureError} after Ctrl-C or Ctrl-D. */
+/** Prompts for a secret on stdin, which must be a terminal. @throws {FailureError} on Ctrl-C or Ctrl-D. */
 export function promptSecretAtTerminal(output: Pick<Output, "error">, question: string): string {
   const keys = new Uint8Array(KEY_BYTES_MAX);
   const decoder = new TextDecoder();
   let typed: string[] = [];
   Deno.stdin.setRaw(true);
   try {
-    // Now the terminal shows no keys, however fast they come.
+    // Print the prompt only after echo is disabled, so that fast input is never displayed.
     output.error(question);
     for (;;) {
       const count = Deno.stdin.readSync(keys);
       const text = count === null ? CTRL_D : decoder.decode(keys.subarray(0, count), STREAM);
       for (const key of text) {
         if (ENTER.includes(key)) return typed.join("");
-        if (key === CTRL_C || key === CTRL_D) throw new FailureError("Nothing was done.");
+        if (key === CTRL_C || key === CTRL_D) throw new FailureError("Cancelled.");
         if (key === CTRL_U) typed = [];
         else if (ERASE.includes(key)) typed.pop();
         else typed.push(key);

@@ -1,5 +1,5 @@
 /**
- * Writes to stdout and stderr, with colours if that is a terminal.
+ * Writes to stdout and stderr, with colours on a terminal.
  *
  * @module
  */
@@ -7,22 +7,22 @@
 import { styleText } from "node:util";
 import { FailureError, systemReason } from "./exit.ts";
 
-/** Pause before the next write to a full non-blocking pipe, milliseconds. */
+/** Backoff before retrying a write to a full non-blocking pipe, in milliseconds. */
 const FULL_PIPE_BACKOFF_MS = 5;
 
 /** Text styles of the command line. */
 export type Style = "bold" | "dim" | "red" | "green" | "yellow" | "blue" | "magenta" | "cyan";
-/** Returns the text in a style, or unchanged where there are no colours. */
+/** Applies a style to the text, or returns it unchanged if colours are disabled. */
 export type Paint = (style: Style, text: string) => string;
 
-/** The output can't be written: its disk is full, or its terminal was closed. */
+/** Writing the output failed, for example because the disk is full or the terminal was closed. */
 export class OutputError extends FailureError {}
 
-/** Where a command writes. Errors and notes go to `error`, so that `out` can be piped. */
+/** The output streams of a command. Errors and diagnostics go to `error`, so that `out` can be piped. */
 export interface Output {
   /** Whether `out` is a terminal. */
   isTerminal: boolean;
-  /** The terminal's width, if `out` is one. */
+  /** Terminal width, if `out` is a terminal. */
   columns?: number;
   out(text: string): void;
   outBytes(bytes: Uint8Array): void;
@@ -33,7 +33,7 @@ export interface Output {
   paintError: Paint;
 }
 
-/** The process's own stdout and stderr. */
+/** Returns an {@link Output} for the process's stdout and stderr. */
 export function processOutput(): Output {
   const encoder = new TextEncoder();
   const isTerminal = Deno.stdout.isTerminal();
@@ -48,10 +48,10 @@ export function processOutput(): Output {
   };
 }
 
-/** Bytes of an answer that are read. */
+/** Maximum size of the reply to a confirmation prompt. */
 const ANSWER_BYTES_MAX = 100;
 
-/** Asks a question on a terminal. Any answer other than yes means no. */
+/** Prompts for confirmation on the terminal. Any input other than yes means no. */
 export async function confirmAtTerminal(output: Output, question: string): Promise<boolean> {
   output.error(`${question}${YES_OR_NO}`);
   const line = new Uint8Array(ANSWER_BYTES_MAX);
@@ -60,10 +60,10 @@ export async function confirmAtTerminal(output: Output, question: string): Promi
   return isYes(new TextDecoder().decode(line.subarray(0, count ?? 0)));
 }
 
-/** Follows a question. */
+/** Suffix of a confirmation prompt. */
 export const YES_OR_NO = " [y/N] ";
 
-/** Whether the answer means yes. */
+/** Returns whether the input is `y` or `yes`, ignoring case. */
 export function isYes(answer: string): boolean {
   return /^\s*y(es)?\s*$/i.test(answer);
 }
@@ -74,17 +74,17 @@ export function screenSize(): { columns: number; rows: number } {
     const { columns, rows } = Deno.consoleSize();
     if (columns > 0 && rows > 0) return { columns, rows };
   } catch {
-    // It is not a terminal.
+    // Not a terminal.
   }
   return { columns: 80, rows: 24 };
 }
 
-/** Colours only on a terminal, and never where `NO_COLOR` is set to anything (no-color.org). */
+/** Colours are enabled only on a terminal, and only if `NO_COLOR` is empty or unset (no-color.org). */
 function wantsColour(isTerminal: boolean): boolean {
   return isTerminal && !Deno.env.get("NO_COLOR") && Deno.env.get("TERM") !== "dumb";
 }
 
-/** Makes a {@link Paint} with or without colours. */
+/** Returns a {@link Paint} function, with or without colours. */
 export function painterFor(isColoured: boolean): Paint {
   if (!isColoured) return (_style, text) => text;
   return (style, text) => styleText(style, text, { validateStream: false });
@@ -94,7 +94,7 @@ export function painterFor(isColoured: boolean): Paint {
  * Writes all bytes.
  *
  * @throws {Deno.errors.BrokenPipe} if the reader has closed the pipe.
- * @throws {OutputError} if it can't be written for another reason.
+ * @throws {OutputError} if the write fails for another reason.
  */
 export function writeWhole(
   stream: { writeSync(bytes: Uint8Array): number },
@@ -103,7 +103,7 @@ export function writeWhole(
   for (let at = 0; at < bytes.length;) at += writeSome(stream, bytes.subarray(at));
 }
 
-/** Returns how many bytes were written; 0 if the pipe is full. */
+/** Returns the number of bytes written, which is 0 if the pipe is full. */
 function writeSome(
   stream: { writeSync(bytes: Uint8Array): number },
   bytes: Uint8Array,

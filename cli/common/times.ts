@@ -1,5 +1,5 @@
 /**
- * Times as people write them.
+ * Parses and formats human-readable times and durations.
  *
  * @module
  */
@@ -11,20 +11,20 @@ const UNITS_MS: Readonly<Record<string, number>> = {
   d: 86_400_000,
 };
 
-/** Parses `90s`, `10m`, `12h` or `7d`. Returns milliseconds, or `null` if it is none of these. */
+/** Parses a duration such as `90s`, `10m`, `12h` or `7d`. Returns milliseconds, or `null` if it is invalid. */
 export function parseDuration(text: string): number | null {
   const [, count, unit] = /^(\d{1,6})([smhd])$/.exec(text) ?? [];
   return count === undefined ? null : Number(count) * UNITS_MS[unit!]!;
 }
 
-/** The forms that {@link parseTime} understands, for help texts. */
+/** The formats that {@link parseTime} accepts, for help texts. */
 export const TIME_FORMS = "2h (ago), 10:30, 2026-12-20 or 2026-12-20T10:30Z";
 
 /**
- * Parses `2h` (so long ago; also `s`, `m` and `d`), `10:30` (today), a date, or a date and a time. It is local time, unless a
- * zone is named: `Z`, `+01:00`.
+ * Parses a relative time (`2h` means two hours ago; also `s`, `m` and `d`), a time today (`10:30`), a date, or a date
+ * and time. Times are local unless they have a zone suffix such as `Z` or `+01:00`.
  *
- * @returns Milliseconds since 1970, or `null` if it is no time, or one in the future.
+ * @returns Milliseconds since the Unix epoch, or `null` if the time is invalid or in the future.
  */
 export function parseTime(text: string, nowMs: number): number | null {
   const agoMs = parseDuration(text.replace(/ ago$/, ""));
@@ -33,7 +33,7 @@ export function parseTime(text: string, nowMs: number): number | null {
   const [, day, time = "00:00"] = clock
     ? ["", localDay(nowMs), text.replace(/^\d:/, "0$&")]
     : /^(\d{4}-\d{2}-\d{2})(?:[ T](\d{2}:\d{2}\S*))?$/.exec(text) ?? [];
-  // A date alone would be in UTC.
+  // Always append a time, because `Date.parse` treats a bare date as UTC.
   const ms = day === undefined ? NaN : Date.parse(`${day}T${time}`);
   return ms <= nowMs ? ms : null;
 }
@@ -44,7 +44,7 @@ function localDay(nowMs: number): string {
   return parts.map((part) => String(part).padStart(2, "0")).join("-");
 }
 
-/** Writes a time as {@link parseTime} reads it: `2026-12-20 10:30:05`, local time. */
+/** Formats a time in the local zone, in a form that {@link parseTime} accepts: `2026-12-20 10:30:05`. */
 export function timeText(ms: number): string {
   const date = new Date(ms);
   const parts = [date.getHours(), date.getMinutes(), date.getSeconds()];

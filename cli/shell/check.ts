@@ -1,6 +1,6 @@
 /**
- * `check`: whether every node is live, every segment has all its replicas, and all background jobs work. People and
- * scripts use it before they stop a node.
+ * `check`: verifies that all nodes are live, all segments are fully replicated, and no background job is failing.
+ * Operators and scripts run it before they stop a node.
  *
  * @module
  */
@@ -15,22 +15,22 @@ import { pause } from "./signals.ts";
 
 const POLL_MS = 500;
 
-/** How `check` runs. */
+/** Options of {@link checkCluster}. */
 export interface CheckOptions {
-  /** When to give up, on the clock of `performance.now()`. */
+  /** Deadline, as a `performance.now()` time. */
   endMs: number;
-  /** Minimum number of nodes that the cluster must have. Default: 1. */
+  /** Minimum number of nodes in the cluster. Default: 1. */
   nodesMin?: number | undefined;
-  /** Also list all background jobs. */
+  /** Whether to also list all background jobs. */
   listsJobs?: boolean | undefined;
   output: Output;
   signal: AbortSignal;
 }
 
 /**
- * Checks until all is well, until `endMs`, or until `signal` aborts. Prints the last result and returns the exit code.
+ * Polls until the cluster is healthy, `endMs` passes or `signal` aborts. Prints the last result. Returns the exit code.
  *
- * @throws {ClientError} if the last check could not be done.
+ * @throws {ClientError} if the last request failed.
  */
 export async function checkCluster(
   client: WalrusClient,
@@ -53,12 +53,12 @@ export async function checkCluster(
     counted(segmentCount, "segment"),
   ].join(", ");
   if (isGood) {
-    output.out(`${output.paint("green", "OK")}   ${counts}: all live, all with their replicas\n`);
+    output.out(`${output.paint("green", "OK")}   ${counts}: all live and fully replicated\n`);
   }
   return isGood ? EXIT.ok : EXIT.failure;
 }
 
-/** Returns the first result without problems, or the last one. */
+/** Returns the first healthy result, or the last result at the deadline. */
 async function checkUntil(
   client: WalrusClient,
   { endMs, nodesMin = 1, signal }: CheckOptions,
@@ -67,16 +67,16 @@ async function checkUntil(
     const isLast = performance.now() >= endMs || signal.aborted;
     const result = await client.http<Cluster>("GET /v1/cluster").catch((error) => {
       if (isLast) throw error;
-      return null; // The node is starting or stopping: try again.
+      return null; // The node is starting or stopping, so retry.
     });
     if (result !== null && result.nodes.length < nodesMin) {
       result.problems.push({
         severity: "error",
         text: `the cluster has ${
           counted(result.nodes.length, "node")
-        }, and ${nodesMin} are expected`,
+        }, expected ${nodesMin}`,
         advice:
-          "Start the other nodes with --join. If they run, their logs say why they can't join",
+          "Start the other nodes with --join. If they are running, check their logs for join errors",
       });
     }
     if (result !== null && (isLast || result.problems.every(isNote))) return result;
@@ -96,7 +96,7 @@ function jobsTable(jobs: readonly BackgroundJob[]): string[] {
   return alignedTable(head, rows, { right: ["NODE"] });
 }
 
-/** It will not change by waiting. */
+/** Returns whether a problem is only informational. Waiting doesn't resolve such problems. */
 function isNote({ severity }: ClusterProblem): boolean {
   return severity === "note";
 }

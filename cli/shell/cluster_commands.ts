@@ -1,5 +1,5 @@
 /**
- * The commands that show or change the cluster: `state`, `topics`, `nodes`, `metrics`, `check`, `watch`,
+ * Commands that inspect or change the cluster: `state`, `topics`, `nodes`, `metrics`, `check`, `watch`,
  * `remove-node`, `new-backup-folder`, `delete`, `trim`.
  *
  * @module
@@ -38,14 +38,14 @@ const WITHIN_SECONDS_MAX = 86_400;
 const INTERVAL_SECONDS_MAX = 3600;
 
 const SECRETS_OF_REMOVED_NODE =
-  "Then the nodes rotate their secret: its disk and all earlier join tokens give no access.\n" +
-  "If it has a --password-file or a TLS key, you must replace these yourself.\n";
+  "The cluster secret is then rotated, which invalidates the node's copy and all earlier join tokens.\n" +
+  "If the node has a --password-file or a TLS key, replace those manually.\n";
 
 interface JsonFlag {
   json?: boolean;
 }
 
-/** Makes the commands, in the order of the help. */
+/** Creates the commands, in the order in which the help lists them. */
 export function clusterCommands(parts: ShellParts): Command[] {
   return [
     stateCommand(parts),
@@ -65,10 +65,10 @@ function topicsCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "topics",
     summary: "List all topics.",
-    note: '"unread" counts messages that get has not returned yet. groups shows how far\n' +
-      "consumer groups have read.",
+    note: '"unread" is the number of messages that get has not returned yet. For consumer\n' +
+      "group lag, see groups.",
     examples: ["topics --json", "topics --settings"],
-  }).option("--json", "print JSON, which has more details")
+  }).option("--json", "print JSON with more details")
     .addOption(
       new Option("--settings", "list the topic settings, with defaults and descriptions")
         .conflicts("json"),
@@ -84,10 +84,10 @@ function topicsCommand(parts: ShellParts): Command {
 function stateCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "state",
-    summary: "Show a topic's segments and leaders, as JSON.",
+    summary: "Show a topic's segments and leaders as JSON.",
     examples: ["state logs", "state logs --json"],
   }).argument("<topic>", "", partitionOrTopic)
-    .option("--json", "print it on one line")
+    .option("--json", "print compact JSON on one line")
     .action((topic: string, flags: JsonFlag) =>
       printJson(parts, flags, (client) => client.state(topic))
     );
@@ -96,10 +96,10 @@ function stateCommand(parts: ShellParts): Command {
 function metricsCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "metrics",
-    summary: "Show one node's Raft metrics, or all its metrics.",
+    summary: "Show a node's Raft metrics, or all metrics.",
     examples: ["metrics", "metrics --all"],
-  }).option("--all", "show all metrics that Prometheus gets")
-    .option("--json", "print them on one line")
+  }).option("--all", "show all metrics that the node exports to Prometheus")
+    .option("--json", "print compact JSON on one line")
     .action((flags: JsonFlag & { all?: boolean }) =>
       printJson(
         parts,
@@ -123,9 +123,9 @@ async function printJson(
 function nodesCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "nodes",
-    summary: "List all nodes, and what they lead and hold.",
+    summary: "List nodes, with leader and replica counts.",
     examples: ["nodes", "nodes --json"],
-  }).option("--json", "print JSON, which has more details")
+  }).option("--json", "print JSON with more details")
     .action((flags: JsonFlag) =>
       printList(parts, flags, "nodes", (nodes) => nodesTable(nodes, parts.output.paint))
     )
@@ -150,7 +150,7 @@ function printList<Name extends "nodes" | "topics">(
   });
 }
 
-/** Returns `null` if the user may not see it. */
+/** Returns the response, or `null` if the user isn't authorized. */
 function ifAllowed<T>(answer: Promise<T>): Promise<T | null> {
   return answer.catch((error) => {
     if (error instanceof ForbiddenError) return null;
@@ -162,11 +162,11 @@ function checkCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "check",
     summary: "Check nodes, replicas and background jobs.",
-    note: "The exit code is 0 if all is well, otherwise 1. Each problem is one line.",
+    note: "Prints one line per problem. Exits with 0 if the cluster is healthy, else 1.",
     examples: ["check --jobs", "check --within 60 --nodes 3"],
   }).option(
     "--within <seconds>",
-    "wait up to so long until all is well",
+    "wait up to this long for a healthy cluster",
     integerBetween(0, WITHIN_SECONDS_MAX),
     0,
   )
@@ -197,12 +197,12 @@ function checkCommand(parts: ShellParts): Command {
 function watchCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "watch",
-    summary: "Show nodes, topics and rates until q or Ctrl-C.",
-    note: "If the output is not a terminal, each update is one line.",
+    summary: "Monitor nodes, topics and message rates.",
+    note: "Press q or Ctrl-C to quit. Without a terminal, each update is one line.",
     examples: ["watch", "watch --interval 10 --json"],
   }).option(
     "-i, --interval <seconds>",
-    "time between two updates",
+    "time between updates",
     integerBetween(1, INTERVAL_SECONDS_MAX),
     1,
   )
@@ -226,18 +226,18 @@ function deleteCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "delete",
     summary: "Delete a topic and all its messages.",
-    note: "If standard input is a terminal, it asks for confirmation first.",
+    note: "Prompts for confirmation if standard input is a terminal.",
     examples: ["delete logs", "delete logs --yes"],
   }).argument("<topic>", "", topicName)
-    .option("-y, --yes", "don't ask for confirmation")
+    .option("-y, --yes", "don't prompt for confirmation")
     .action((topic: string, { yes }: { yes?: boolean }) =>
       parts.withClient(async (client) => {
         const { id, messages } = await client.http<TopicDetails>(`GET /v1/topics/${topic}`);
-        // A topic without a working leader has no known end, but it can be deleted.
+        // The message count is unknown if a partition has no leader, but the topic can still be deleted.
         const count = messages === null ? "" : `${messages.toLocaleString("en")} `;
         const question = `Delete ${topic} and all its ${count}messages?`;
         await mustConfirm(parts, { question, refusal: "Nothing was deleted.", yes });
-        // Not another topic, created meanwhile by the same name.
+        // Pass the topic id, so that a re-created topic with the same name isn't deleted.
         await client.http(`DELETE /v1/topics/${topic}?id=${id}`);
         printOk(parts.output);
       })
@@ -248,12 +248,12 @@ function trimCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "trim",
     summary: "Delete the messages before an offset.",
-    note: "Their bytes stay on the disks until their whole segment is deleted: see state.",
+    note: "Disk space is freed only when a complete segment is deleted (see state).",
     examples: ["trim logs 1000000", "trim logs/3 1200"],
-  }).argument("<topic>", "name of the topic, or of a partition: logs/3", partitionOrTopic)
+  }).argument("<topic>", "topic, or partition such as logs/3", partitionOrTopic)
     .argument(
       "<offset>",
-      "offset of the first message to keep",
+      "offset of the first message to retain",
       integerBetween(0, Number.MAX_SAFE_INTEGER),
     )
     .action((name: string, offset: number) =>
@@ -264,7 +264,7 @@ function trimCommand(parts: ShellParts): Command {
         const before = firstOf(await client.http(`GET ${path}`));
         const query = `before=${offset}${partition === null ? "" : `&partition=${partition}`}`;
         const first = firstOf(await client.http(`DELETE ${path}/messages?${query}`));
-        printOk(parts.output, ` ${first - before} messages deleted: ${name} begins at ${first}`);
+        printOk(parts.output, ` ${first - before} messages deleted: ${name} now starts at offset ${first}`);
       })
     );
 }
@@ -272,9 +272,9 @@ function trimCommand(parts: ShellParts): Command {
 function expectNodesCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "expect",
-    summary: "Set how many nodes the cluster should have.",
-    note: "With fewer nodes, check fails if topics lack replicas.\n" +
-      "The number grows by itself when nodes join.",
+    summary: "Set the expected number of nodes.",
+    note: "With fewer nodes, check fails if topics are under-replicated.\n" +
+      "The number increases automatically when nodes join.",
     examples: ["nodes expect 1", "nodes expect 3"],
   }).argument("<count>", "", integerBetween(1, 2 ** 31 - 1))
     .action((count: number) =>
@@ -289,21 +289,21 @@ function newBackupFolderCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "new-backup-folder",
     summary: "Continue the backup in a new folder.",
-    note: "Run it on the real cluster when a copy of its machines has stopped the backup,\n" +
-      "when the bucket was emptied for good,\n" +
-      "or after you have put back copies of all data directories. It deletes nothing.\n" +
-      "If standard input is a terminal, it asks for confirmation first.",
+    note: "Run this on the original cluster if a clone of it has blocked the backup, if the\n" +
+      "bucket was permanently emptied, or after restoring all data directories from\n" +
+      "snapshots. It deletes nothing.\n" +
+      "Prompts for confirmation if standard input is a terminal.",
     examples: ["new-backup-folder", "check --within 600"],
-  }).option("-y, --yes", "don't ask for confirmation")
+  }).option("-y, --yes", "don't prompt for confirmation")
     .action(({ yes }: { yes?: boolean }) =>
       parts.withClient(async (client) => {
-        const question = "Is this the real cluster, and should its backup move to a new folder?";
+        const question = "Confirm that this is the original cluster. Move its backup to a new folder?";
         await mustConfirm(parts, { question, refusal: "Nothing was changed.", yes });
         const moved = await client.http<BackupFolder>("POST /v1/backup/folders");
         printOk(
           parts.output,
           ` the backup continues in ${moved.folder}. Keep ${moved.previousFolder} ` +
-            `while ${parts.prefix}check says so, and while you need its restore points`,
+            `while ${parts.prefix}check reports it as in use, or while you need its restore points`,
         );
       })
     );
@@ -312,16 +312,16 @@ function newBackupFolderCommand(parts: ShellParts): Command {
 function removeNodeCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "remove-node",
-    summary: "Move everything off a node, then remove it.",
-    note: "This takes a while: the command nodes shows what the node still holds.",
+    summary: "Drain a node and remove it from the cluster.",
+    note: "Draining runs in the background. Run nodes to see the remaining replicas.",
     examples: ["remove-node 3", "nodes"],
   }).argument("<id>", "", integerBetween(1, Number.MAX_SAFE_INTEGER))
-    .option("--accept-loss", "it will never return: give up messages that only it may have")
+    .option("--accept-loss", "declare the node lost, even if it has the only copy of some messages")
     .action((id: number, flags: { acceptLoss?: boolean }) =>
       parts.withClient(async (client) => {
         await client.http(`DELETE /v1/nodes/${id}?acceptLoss=${flags.acceptLoss === true}`);
         const nodes = `${parts.prefix}nodes`;
-        printOk(parts.output, ` node ${id} leaves when others hold what it has: see ${nodes}`);
+        printOk(parts.output, ` node ${id} will be removed after its replicas have moved: see ${nodes}`);
         parts.output.out(SECRETS_OF_REMOVED_NODE);
       })
     );
@@ -330,18 +330,18 @@ function removeNodeCommand(parts: ShellParts): Command {
 function rotateSecretCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "rotate-secret",
-    summary: "Replace the secret that nodes prove to each other.",
-    note: "Earlier join tokens become invalid. No client is interrupted.\n" +
-      "remove-node does this by itself. A --password-file stays as it is.",
+    summary: "Rotate the cluster secret that authenticates nodes.",
+    note: "Existing join tokens become invalid. Clients are not interrupted.\n" +
+      "remove-node does this automatically. The --password-file is not affected.",
     examples: ["nodes rotate-secret", "check"],
   }).action(() =>
     parts.withClient(async (client) => {
       const { generation, unreachableNodes } = await client.http<SecretRotation>(
         "POST /v1/cluster/secret-rotations",
       );
-      printOk(parts.output, ` the nodes have a new secret (generation ${generation})`);
+      printOk(parts.output, ` rotated the cluster secret (generation ${generation})`);
       for (const id of unreachableNodes) {
-        parts.warn(`node ${id} can't be reached: it gets the new secret when it returns`);
+        parts.warn(`node ${id} is unreachable: it will receive the new secret when it reconnects`);
       }
     })
   );

@@ -1,5 +1,5 @@
 /**
- * Formats what nodes report about the cluster: as tables, as a screen, and as one line.
+ * Formats the cluster status as tables, as a full screen, or as a summary line.
  *
  * @module
  */
@@ -8,14 +8,14 @@ import type { Cluster, Node, Topic } from "../../server/protocols/http/api.ts";
 import { printableText } from "../../world/mod.ts";
 import type { Paint } from "../common/mod.ts";
 
-/** The cluster at one moment. */
+/** The cluster status at one point in time. */
 export interface ClusterSnapshot {
   cluster: Pick<Cluster, "nodes" | "segmentCount" | "time" | "topicCount">;
-  /** The first ones. */
+  /** The topics, possibly only the first page. */
   topics: readonly Topic[];
 }
 
-/** Two snapshots, to compute rates. `before` is `null` for the first one. */
+/** Two consecutive snapshots, for computing rates. `before` is `null` at the first update. */
 export interface ClusterChange {
   now: ClusterSnapshot;
   before: ClusterSnapshot | null;
@@ -29,23 +29,23 @@ export interface ScreenOptions {
 }
 
 const MEGABYTE = 1_000_000;
-/** Shown for an unknown value. */
+/** Placeholder for an unknown value. */
 const NONE = "-";
-/** Columns that are shown if a node has a value for them. */
+/** Failure domain columns, shown only if at least one node has a value. */
 const PLACES = ["zone", "machine"] as const;
 
-/** Makes the table of all nodes, with rates if `change` is given. */
+/** Returns the table of nodes. Includes rates if `change` is set. */
 export function nodesTable(
   nodes: readonly Node[],
   paint: Paint,
   change: ClusterChange | null = null,
 ): string[] {
-  // `top` needs the width for its counts.
+  // `watch` needs the width for its rate columns.
   const places = PLACES.filter((key) => change === null && nodes.some((node) => node[key]));
-  const head = ["node", "role", "live", "clients", "raft", "leads", "holds", ...places];
+  const head = ["node", "role", "live", "address", "raft", "leaders", "replicas", ...places];
   const rows = nodes.map((node) => [
     String(node.id),
-    `${node.role}${node.isDraining ? ", draining" : ""}${node.isDeclaredLost ? ", given up" : ""}`,
+    `${node.role}${node.isDraining ? ", draining" : ""}${node.isDeclaredLost ? ", lost" : ""}`,
     node.isLive ? "yes" : "NO",
     node.address,
     node.raftAddress,
@@ -55,14 +55,14 @@ export function nodesTable(
     ...change === null ? [] : countsOf(node, change),
   ]);
   const counts = change === null ? [] : ["appends/s", "p99 ms", "lag"];
-  const lines = alignedTable([...head, ...counts], rows, { right: ["leads", "holds", ...counts] });
+  const lines = alignedTable([...head, ...counts], rows, { right: ["leaders", "replicas", ...counts] });
   return lines.map((line, i) => nodes[i - 1]?.isLive === false ? paint("red", line) : line);
 }
 
-/** A name is not shortened below this, even if the table is too wide. */
+/** Minimum length of a shortened name, even if the table then exceeds the width. */
 const NAME_CHARS_MIN = 20;
 
-/** Makes the table of all topics. Shortens long names if it has more than `columns`, so that the numbers stay visible. */
+/** Returns the table of topics. Shortens long names to fit into `columns`, so that the numbers stay visible. */
 export function topicsTable(topics: readonly Topic[], columns = Infinity): string[] {
   const lines = topicsTableWith(topics, Infinity);
   const excess = longestOf(lines) - columns;
@@ -88,14 +88,14 @@ function topicsTableWith(topics: readonly Topic[], nameCharsMax: number): string
   return alignedTable(head, rows, { right: counts });
 }
 
-/** Cuts the middle out: names that programs make often differ only at the end. */
+/** Elides the middle of a name, because generated names often differ only in their suffix. */
 function shortened(name: string, charsMax: number): string {
   if (name.length <= charsMax) return name;
   const end = Math.floor((charsMax - 1) / 2);
   return `${name.slice(0, charsMax - 1 - end)}…${name.slice(-end)}`;
 }
 
-/** Makes the lines of a whole screen. They never exceed its size. */
+/** Returns the lines of a full screen, truncated to its width and height. */
 export function clusterScreen(
   change: ClusterChange,
   { columns, rows, paint }: ScreenOptions,
@@ -120,15 +120,15 @@ export function clusterScreen(
 }
 
 const UNPAINTED: Paint = (_style, text) => text;
-/** Lines of a screen besides nodes and topics: the summary, empty lines, two heads, and the count of hidden topics. */
+/** Lines besides the node and topic rows: the summary, two blank lines, two headers and the omitted-topic count. */
 const FIXED_LINES = 6;
 
-/** Makes a summary of the cluster in one line. */
+/** Returns a one-line summary of the cluster. */
 export function clusterLine({ now, before }: ClusterChange): string {
   const { nodes, segmentCount, time, topicCount } = now.cluster;
-  // This can only be the node that was asked: after its storage failed, it reaches no other node.
+  // Only the queried node can appear here, because a node with failed storage stops contacting its peers.
   const failed = nodes.filter((node) => node.storageFailure !== null)
-    .map(({ id }) => `the storage of node ${id} HAS FAILED, `).join("");
+    .map(({ id }) => `STORAGE FAILED on node ${id}, `).join("");
   const live = nodes.filter((node) => node.isLive).length;
   const leader = nodes.find((node) => node.role === "leader")?.id ?? "none";
   const known = nodes.map((node) => rateOf(node, { now, before })).filter((rate) => rate !== null);
@@ -151,7 +151,7 @@ function countsOf(node: Node, change: ClusterChange): string[] {
   ];
 }
 
-/** Returns the appends per second, or `null` if the node missed a snapshot or was restarted. */
+/** Returns the appends per second, or `null` if the node is missing from a snapshot or has restarted. */
 function rateOf({ appended, id }: Node, { now, before }: ClusterChange): number | null {
   const from = before?.cluster.nodes.find((node) => node.id === id)?.appended?.messages;
   const seconds = (Date.parse(now.cluster.time) - Date.parse(before?.cluster.time ?? "")) / 1000;
@@ -160,7 +160,7 @@ function rateOf({ appended, id }: Node, { now, before }: ClusterChange): number 
   return (to - from) / seconds;
 }
 
-/** Makes a table. Each column is as wide as its longest cell, with two spaces between columns. */
+/** Formats a table. Each column is as wide as its longest cell, with two spaces between columns. */
 export function alignedTable(
   head: readonly string[],
   rows: readonly (readonly string[])[],
@@ -175,22 +175,22 @@ export function alignedTable(
   );
 }
 
-/** Returns the length of the longest text. Not by `Math.max(…)`: there can be more topics than a call takes arguments. */
+/** Returns the longest string's length. Avoids `Math.max(...)`, because the topics can exceed the argument limit. */
 function longestOf(texts: readonly string[]): number {
   return texts.reduce((longest, { length }) => Math.max(longest, length), 0);
 }
 
-/** Returns a count with commas between thousands. `Intl` would take 20 ms to load. */
+/** Formats a number with thousands separators. Avoids `Intl`, which takes 20 ms to load. */
 export function grouped(count: number): string {
   return String(count).replaceAll(/\B(?=(?:\d{3})+$)/g, ",");
 }
 
-/** Returns the same of a count that may be unknown. */
+/** Formats a count with thousands separators, or returns a placeholder if it is unknown. */
 export function countText(count: number | null): string {
   return count === null ? NONE : grouped(count);
 }
 
-/** Returns a count with its noun: `1 node`, `2,000 nodes`. */
+/** Formats a count with a singular or plural noun: `1 node`, `2,000 nodes`. */
 export function counted(count: number, thing: string): string {
   return `${grouped(count)} ${thing}${count === 1 ? "" : "s"}`;
 }

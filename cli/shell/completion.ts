@@ -1,21 +1,21 @@
 /**
- * Completion of lines at the prompt.
+ * Tab completion for the interactive shell.
  *
  * @module
  */
 
 import type { Command } from "commander";
 
-/** Names that completion can offer. */
+/** Names available for completion. */
 export interface KnownNames {
   topics: Iterable<string>;
-  /** Ids of nodes. */
+  /** Node ids. */
   nodes: Iterable<number>;
-  /** Returns full paths for the beginning of a path. Those of folders end with a slash. */
+  /** Returns the candidate paths for a path prefix. Directory paths end with a slash. */
   paths: (begun: string) => string[];
 }
 
-/** Returns possible completions of the last word of `line`, and that word. Complete words end with a space. */
+/** Returns the completions of the last word of `line`, and that word. Complete words end with a space. */
 export function complete(
   line: string,
   commands: readonly Command[],
@@ -60,7 +60,7 @@ function candidatesFor(
     );
     return [...flags, "--help"].map(whole);
   }
-  // Flags are not arguments. The value of a flag is taken for an argument here, which only means no suggestion.
+  // Count the positional arguments. A flag's value is miscounted as one, which only suppresses a suggestion.
   const place = before.filter((word) => !word.startsWith("-")).length;
   if (place > 0) return [];
   if (command.commands.length > 0) return command.commands.map((child) => whole(child.name()));
@@ -80,7 +80,7 @@ function whole(word: string): string {
   return `${word} `;
 }
 
-/** Returns all paths in the folder of `begun`; see {@link KnownNames.paths}. */
+/** Returns all paths in the directory of `begun`. See {@link KnownNames.paths}. */
 export function pathsFrom(begun: string): string[] {
   const folder = begun.slice(0, begun.lastIndexOf("/") + 1);
   try {
@@ -88,6 +88,6 @@ export function pathsFrom(begun: string): string[] {
       .map(({ name, isDirectory }) => `${folder}${name}${isDirectory ? "/" : " "}`)
       .sort();
   } catch {
-    return []; // The folder doesn't exist or can't be read.
+    return []; // The directory doesn't exist or is unreadable.
   }
 }

@@ -1,5 +1,5 @@
 /**
- * `groups`: shows consumer groups and how far they lag, moves and deletes them.
+ * `groups`: lists consumer groups and their lag, resets their offsets, and deletes them.
  *
  * @module
  */
@@ -19,7 +19,7 @@ import { alignedTable, counted, countText, grouped } from "./cluster_view.ts";
 import { listOf } from "./lists.ts";
 import { partitionOrTopic, printOk, printTable, shellCommand, type ShellParts } from "./parts.ts";
 
-/** Shown for an unknown value. */
+/** Placeholder for an unknown value. */
 const NONE = "-";
 
 interface ResetFlags {
@@ -28,22 +28,22 @@ interface ResetFlags {
   json?: boolean;
 }
 
-/** Where a group goes on. */
+/** The target of an offset reset. */
 type ResetPoint = Pick<GroupReset, "offset" | "time" | "to">;
 
 function pathOf(group: string): `/v1/groups/${string}` {
   return `/v1/groups/${encodeURIComponent(group)}`;
 }
 
-/** Makes the command with its subcommands. */
+/** Creates the `groups` command and its subcommands. */
 export function groupsCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "groups",
-    summary: "Show consumer groups and how far they lag.",
-    note: '"lag" counts messages that the group has not consumed.',
+    summary: "Show consumer groups and their lag.",
+    note: '"lag" is the number of messages that the group has not consumed yet.',
     examples: ["groups", "groups billing"],
-  }).argument("[group]", "show its partitions and members")
-    .option("--json", "print JSON, which has more details")
+  }).argument("[group]", "show the offsets and members of this group")
+    .option("--json", "print JSON with more details")
     .action((group: string | undefined, { json }: { json?: boolean }) =>
       parts.withClient(async (client) => {
         if (group === undefined) {
@@ -58,7 +58,7 @@ export function groupsCommand(parts: ShellParts): Command {
     .addCommand(deleteCommand(parts));
 }
 
-/** Makes the table of all groups. */
+/** Returns the table of groups. */
 function groupsTable(groups: readonly Group[]): string[] {
   const counts = ["members", "partitions", "lag"];
   const rows = groups.map(({ lag, memberCount, name, partitionCount, state, topics }) => [
@@ -72,7 +72,7 @@ function groupsTable(groups: readonly Group[]): string[] {
   return alignedTable(["group", "state", ...counts, "topics"], rows, { right: counts });
 }
 
-/** Makes the table of one group's partitions. */
+/** Returns the table of a group's committed offsets. */
 export function offsetsTable(
   { members, positions }: Pick<GroupDetails, "members" | "positions">,
 ): string[] {
@@ -87,23 +87,23 @@ export function offsetsTable(
       member === undefined ? NONE : `${member.client} at ${member.host}`,
     ];
   });
-  return alignedTable(["partition", ...counts, "since", "member"], rows, { right: counts });
+  return alignedTable(["partition", ...counts, "last commit", "member"], rows, { right: counts });
 }
 
 function resetCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "reset",
-    summary: "Move a group that has no members now.",
-    note: `A place is beginning, end, an offset (for one partition), or a time:\n${TIME_FORMS}.\n` +
-      "At a time means: at the first message that isn't older.",
+    summary: "Reset the offsets of an inactive group.",
+    note: `The target is beginning, end, an offset (for one partition), or a time:\n${TIME_FORMS}.\n` +
+      "A time selects the first message with that timestamp or a later one.",
     examples: [
       "groups reset billing orders --to 2h --dry-run",
       "groups reset billing orders/3 --to 1200",
     ],
   }).argument("<group>")
-    .argument("<topic>", "name of the topic, or of a partition: logs/3", partitionOrTopic)
-    .requiredOption("--to <place>", "where it goes on", resetPoint)
-    .option("--dry-run", "only show what would change")
+    .argument("<topic>", "topic, or partition such as logs/3", partitionOrTopic)
+    .requiredOption("--to <target>", "where the group resumes consuming", resetPoint)
+    .option("--dry-run", "show the new offsets without applying them")
     .option("--json", "print JSON")
     .action((group: string, topic: string, { dryRun, json, to }: ResetFlags) =>
       parts.withClient(async (client) => {
@@ -116,7 +116,7 @@ function resetCommand(parts: ShellParts): Command {
         printTable(parts, { changes }, { json, table });
         if (changes.every(({ from }) => from === null)) {
           parts.warn(
-            `${group} had no position in ${topic} before. Is the name right? See ${parts.prefix}groups`,
+            `${group} had no committed offsets in ${topic}. Check the group name with ${parts.prefix}groups`,
           );
         }
         if (!json && !isDryRun) printOk(parts.output);
@@ -127,22 +127,22 @@ function resetCommand(parts: ShellParts): Command {
 /** Parses the value of `--to`. @throws {InvalidArgumentError} */
 export function resetPoint(text: string): ResetPoint {
   if (text === "end") return { to: text };
-  // `first` is what the API says. People know the word of `tail --from`.
+  // The HTTP API uses `first`. `beginning` matches `tail --from`.
   if (text === "beginning" || text === "first") return { to: "first" };
   if (/^\d{1,15}$/.test(text)) return { offset: Number(text) };
   const time = parseTime(text, Date.now());
   if (time !== null) return { time: new Date(time).toISOString() };
   throw new InvalidArgumentError(
-    `It must be beginning, end, an offset, or a time that has passed: ${TIME_FORMS}.`,
+    `Expected beginning, end, an offset, or a time in the past: ${TIME_FORMS}.`,
   );
 }
 
-/** The offsets of each partition before and after a reset or a seek. */
+/** Returns a table of each partition's offset before and after a reset or seek. */
 export function changesTable(
   changes: GroupChanges["changes"],
   { isDryRun }: { isDryRun: boolean },
 ): string[] {
-  const counts = isDryRun ? ["now", "would be"] : ["before", "after"];
+  const counts = isDryRun ? ["current", "new"] : ["before", "after"];
   const rows = changes.map(({ from, partition, to, topic }) => [
     `${topic}/${partition}`,
     countText(from),
@@ -154,11 +154,11 @@ export function changesTable(
 function deleteCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "delete",
-    summary: "Delete a group without members, with its positions.",
-    note: "If standard input is a terminal, it asks for confirmation first.",
+    summary: "Delete an inactive group and its offsets.",
+    note: "Prompts for confirmation if standard input is a terminal.",
     examples: ["groups delete billing", "groups delete billing --yes"],
   }).argument("<group>")
-    .option("-y, --yes", "don't ask for confirmation")
+    .option("-y, --yes", "don't prompt for confirmation")
     .action((group: string, { yes }: { yes?: boolean }) =>
       parts.withClient(async (client) => {
         if (!yes && parts.confirm !== null) await confirmDeletion(client, group, parts.confirm);
@@ -174,7 +174,7 @@ async function confirmDeletion(
   confirm: NonNullable<ShellParts["confirm"]>,
 ): Promise<void> {
   const { partitionCount } = await client.http<GroupDetails>(`GET ${pathOf(group)}`);
-  const what = `with its positions in ${counted(partitionCount, "partition")}`;
+  const what = `and its committed offsets for ${counted(partitionCount, "partition")}`;
   if (await confirm(`Delete ${printableText(group)} ${what}?`)) return;
   throw new FailureError("Nothing was deleted.");
 }

@@ -1,15 +1,15 @@
 /**
- * The prompt's history, in a file of the user.
+ * Persists the history of the interactive shell in a per-user file.
  *
  * @module
  */
 
-/** Number of lines that the file keeps. */
+/** Maximum number of lines in the file. */
 const HISTORY_LINES_MAX = 1000;
-/** Only the user may read the file: messages may be private. */
+/** The file is readable only by its owner, because it may contain private messages. */
 const FILE_MODE = 0o600;
 
-/** Returns the file's path by the XDG rules, or `null` if the user has no home directory. */
+/** Returns the file's XDG path, or `null` if the user has no home directory. */
 export function historyPath(environment: (name: string) => string | undefined): string | null {
   const stateHome = environment("XDG_STATE_HOME");
   if (stateHome?.startsWith("/")) return `${stateHome}/walrus/history`;
@@ -17,7 +17,7 @@ export function historyPath(environment: (name: string) => string | undefined): 
   return home ? `${home}/.local/state/walrus/history` : null;
 }
 
-/** Returns the lines, newest first, as the line editor needs them. If the file can't be read, there are none. */
+/** Returns the lines newest first, as the line editor expects. Returns no lines if the file is unreadable. */
 export function loadHistory(path: string | null): string[] {
   if (path === null) return [];
   try {
@@ -28,7 +28,7 @@ export function loadHistory(path: string | null): string[] {
   }
 }
 
-/** Replaces the file. @throws {Deno.errors} if it can't be written. */
+/** Replaces the file atomically. @throws {Deno.errors} if the write fails. */
 export function saveHistory(path: string, newestFirst: readonly string[]): void {
   const lines = newestFirst.slice(0, HISTORY_LINES_MAX).reverse();
   Deno.mkdirSync(path.slice(0, path.lastIndexOf("/")), { recursive: true });

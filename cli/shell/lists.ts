@@ -1,5 +1,5 @@
 /**
- * Reads whole lists of the HTTP API, which come in pages.
+ * Reads complete lists from the paginated HTTP API.
  *
  * @module
  */
@@ -15,10 +15,10 @@ interface Lists {
   users: User;
 }
 
-/** The largest page. */
+/** Maximum page size of the API. */
 const PAGE_MAX = 1000;
 
-/** Returns all items of a list, by their names. */
+/** Fetches all pages of a list, and returns the items ordered by name. */
 export async function listOf<Name extends keyof Lists>(
   client: Pick<WalrusClient, "http">,
   name: Name,

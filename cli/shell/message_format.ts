@@ -1,23 +1,23 @@
 /**
- * The formats in which messages are printed.
+ * Output formats for messages.
  *
- * | format | what is written for one message |
- * | ------ | ------------------------------- |
- * | text | its bytes and a line feed; on a terminal, unprintable bytes are escaped (`\r`, `\x1b`, `\xff`) |
- * | raw | its bytes, nothing else |
- * | null | its bytes and a NUL byte, as `put --null` reads them |
- * | json | an object with everything that is known, and a line feed; as `put --json` reads them |
- * | hex | lines of 16 bytes, in hexadecimal and as characters |
+ * | format | output per message |
+ * | ------ | ------------------ |
+ * | text | the value and a newline; on a terminal, unprintable bytes are escaped (`\r`, `\x1b`, `\xff`) |
+ * | raw | the value, with no delimiter |
+ * | null | the value and a NUL byte; the input format of `put --null` |
+ * | json | an object with all available fields, and a newline; the input format of `put --json` |
+ * | hex | a hex dump with 16 bytes per line |
  *
- * The keys of a JSON object. Bytes that are not UTF-8 have `base64` in place of `text`, and `key_base64` in place of `key`.
+ * JSON objects have the following keys. For invalid UTF-8, `base64` replaces `text` and `key_base64` replaces `key`.
  *
  * | key | value |
  * | --- | ----- |
- * | `partition`, `offset` | the message's place |
- * | `timestamp_ms` | milliseconds since 1970; missing if unknown |
- * | `key` | missing if there is none |
- * | `headers` | a list of `{"name":"…","text":"…"}`; missing if there are none |
- * | `text` | the value; `null` if the producer chose that |
+ * | `partition`, `offset` | partition and offset of the message |
+ * | `timestamp_ms` | milliseconds since the Unix epoch; omitted if unknown |
+ * | `key` | omitted if the message has no key |
+ * | `headers` | an array of `{"name":"…","text":"…"}`; omitted if empty |
+ * | `text` | the value, which may be `null` |
  *
  * @module
  */
@@ -36,29 +36,29 @@ export interface FormatFlags {
   null?: boolean;
 }
 
-/** A message, with what else is known of it. */
+/** A message value, with any other fields that are available. */
 export type PrintedMessage = Pick<Message, "value"> & Partial<Message>;
 
 const LINE_FEED = Uint8Array.of(0x0a);
 const NUL = Uint8Array.of(0);
 const NO_BYTES = new Uint8Array(0);
 const HEX_ROW_BYTES = 16;
-/** Length to which an error message cuts a line that can't be parsed. */
+/** Maximum length of an unparsable line when it is quoted in an error. */
 const SHOWN_LENGTH_MAX = 60;
 
 /** Adds the format flags to a command. */
 export function addFormatFlags(command: Command): Command {
   return command
-    .addOption(new Option("--raw", "print only the bytes, with nothing between messages"))
+    .addOption(new Option("--raw", "print raw values, with no delimiter"))
     .addOption(new Option("--json", "print one JSON object per line").conflicts("raw"))
     .addOption(new Option("--hex", "print a hex dump").conflicts(["raw", "json"]))
     .addOption(
-      new Option("-0, --null", "end each message with a NUL byte")
+      new Option("-0, --null", "terminate each message with a NUL byte")
         .conflicts(["raw", "json", "hex"]),
     );
 }
 
-/** Returns a function that prints messages to `output` in the format that the flags choose. */
+/** Returns a function that prints messages to `output` in the selected format. */
 export function messagePrinter(
   output: Output,
   { raw, json, hex, null: isNulEnded }: FormatFlags,
@@ -97,7 +97,7 @@ function jsonOf({ partition, offset, timestampMs, key, headers, value }: Printed
   });
 }
 
-/** Returns bytes as text, or as Base64 if they are not UTF-8. */
+/** Encodes bytes as a text field, or as a Base64 field if they are not valid UTF-8. */
 function inJson(
   bytes: Uint8Array | null,
   [textName, base64Name]: readonly [string, string] = ["text", "base64"],
@@ -111,7 +111,7 @@ function inJson(
   }
 }
 
-/** Returns the message of a line that `--json` printed. @throws {FailureError} for any other line. */
+/** Parses a line in the `--json` format. @throws {FailureError} if it is malformed. */
 export function messageOfJson(line: string): Bytes | NewMessage {
   try {
     const { text, base64, key, key_base64, headers, timestamp_ms } = JSON.parse(line);
@@ -130,15 +130,15 @@ export function messageOfJson(line: string): Bytes | NewMessage {
         message.timestampMs === null;
       return isPlain ? value : message;
     }
-  } catch { /* The error below says what is needed. */ }
+  } catch { /* Fall through to the error below. */ }
   const shown = line.length > SHOWN_LENGTH_MAX ? `${line.slice(0, SHOWN_LENGTH_MAX)}…` : line;
   throw new FailureError(
     `${JSON.stringify(shown)} is not a message in the format of tail --json: ` +
-      `{"text":"…"} or {"base64":"…"} is needed.`,
+      `expected {"text":"…"} or {"base64":"…"}.`,
   );
 }
 
-/** Returns the bytes; `undefined`: there are none in the object. */
+/** Decodes a text or Base64 field. Returns `undefined` if neither is present. */
 function fromJson(text: unknown, base64: unknown): Uint8Array | null | undefined {
   if (text === null) return null;
   if (typeof text === "string" && text.isWellFormed()) return new TextEncoder().encode(text);

@@ -1,5 +1,5 @@
 /**
- * `walrus cli`: single commands, and a prompt (`repl.ts`, loaded only when needed).
+ * `walrus cli`: one-shot commands, and an interactive shell (`repl.ts`, loaded on demand).
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * What a command needs from its surroundings: the command line or the prompt.
+ * The context in which a command runs (command line or interactive shell), and helpers for defining commands.
  *
  * @module
  */
@@ -17,55 +17,55 @@ import {
   UsageError,
 } from "../common/mod.ts";
 
-/** What can be interrupted: it ends soon after the signal aborts. */
+/** An operation that finishes promptly after the signal aborts. */
 export type Interruptible<T> = (signal: AbortSignal) => Promise<T>;
 
-/** What a command of the shell needs. */
+/** Dependencies of a `walrus cli` command. */
 export interface ShellParts {
   output: Output;
-  /** Precedes every example: `walrus cli `, or nothing at the prompt. */
+  /** Prefix for examples: `walrus cli `, or empty in the interactive shell. */
   prefix: string;
-  /** `null` at the prompt, which reads standard input itself. */
+  /** `null` in the interactive shell, which reads standard input itself. */
   standardInput: (() => AsyncIterable<Uint8Array>) | null;
   /**
-   * Runs `action` with a connected client. `action` resolves to the exit code, if it isn't 0. If no node accepts
-   * connections, this tries again until `connectUntilMs` (on the clock of `performance.now()`).
+   * Runs `action` with a connected client. `action` may resolve to an exit code. If no node accepts connections,
+   * retries until `connectUntilMs` (a `performance.now()` time).
    */
   withClient(
     action: (client: WalrusClient) => Promise<number | void>,
     options?: { connectUntilMs: number },
   ): Promise<void>;
   /**
-   * Runs `action` with a signal that Ctrl-C aborts; `key`, typed on a terminal, does so, too. The process or the prompt
-   * then goes on.
+   * Runs `action` with a signal that aborts on Ctrl-C, or when `key` is pressed on a terminal. The process or the shell
+   * keeps running.
    */
   interruptible<T>(action: Interruptible<T>, options?: { key?: string }): Promise<T>;
-  /** Asks the user a yes-or-no question; `null` if standard input is not a terminal. */
+  /** Prompts for confirmation. `null` if standard input is not a terminal. */
   confirm: ((question: string) => Promise<boolean>) | null;
-  /** Asks for a password, without showing it; `null` if standard input is not a terminal. */
+  /** Prompts for a password without echo. `null` if standard input is not a terminal. */
   promptSecret: ((question: string) => Promise<string>) | null;
-  /** Prints a note to stderr. */
+  /** Prints a warning to stderr. */
   warn(line: string): void;
 }
 
-/** Name and help of a command. */
+/** The name and help text of a command. */
 export interface CommandTexts {
   name: string;
-  /** One sentence: what the command does. */
+  /** One sentence that describes the command. */
   summary: string;
-  /** More help, before the examples. */
+  /** Additional help text, printed before the examples. */
   note?: string;
   examples: readonly [string, string];
 }
 
-/** Makes a command with its help. It can be typed in capitals, too. */
+/** Creates a command with its help text and an upper-case alias. */
 export function shellCommand(parts: ShellParts, options: CommandTexts): Command {
   const command = new Command(options.name).description(options.summary);
   if (options.note !== undefined) command.addHelpText("after", `\n${options.note}`);
   return addExamples(inCapitalsToo(command), parts.prefix, options.examples);
 }
 
-/** Words of other programs, and what they are called here, or in `users` and `groups`. */
+/** Maps command names from other tools to their equivalents here, including subcommands of `users` and `groups`. */
 const SYNONYMS: Readonly<Record<string, readonly string[]>> = {
   append: ["put"],
   consume: ["get"],
@@ -80,7 +80,7 @@ const SYNONYMS: Readonly<Record<string, readonly string[]>> = {
   status: ["check"],
 };
 
-/** Makes the error for a word that is no command. */
+/** Creates the error for an unknown command, with a suggestion if there is a similar one. */
 export function unknownCommandError(
   word: string,
   { commands, helpHint }: { commands: readonly Command[]; helpHint: string },
@@ -102,23 +102,23 @@ export function printTable<T>(
   output.out(lines.map((line) => `${line}\n`).join(""));
 }
 
-/** Prints `OK`, and more if given. */
+/** Prints `OK`, followed by optional details. */
 export function printOk(output: Output, more = ""): void {
   output.out(`${output.paint("green", "OK")}${more}\n`);
 }
 
-/** Parses the name of a topic, or of one of its partitions. @throws {UsageError} */
+/** Parses a topic name or a partition name. @throws {UsageError} */
 export function partitionOrTopic(text: string): string {
   return splitPartition(text) === null ? topicName(text) : text;
 }
 
-/** Parses a topic's name. @throws {UsageError} */
+/** Parses a topic name. @throws {UsageError} */
 export function topicName(text: string): string {
   if (isTopicName(text)) return text;
-  throw new UsageError(`Bad topic name ${JSON.stringify(text)}: ${TOPIC_NAME_RULE}.`);
+  throw new UsageError(`Invalid topic name ${JSON.stringify(text)}: ${TOPIC_NAME_RULE}.`);
 }
 
-/** Asks before a step that can't be undone, unless `yes` is set or there is no terminal. Throws `refusal` at a no. */
+/** Prompts before an irreversible step, unless `yes` is set or there is no terminal. Throws `refusal` if declined. */
 export async function mustConfirm(
   { confirm }: ShellParts,
   { question, refusal, yes }: { question: string; refusal: string; yes: boolean | undefined },

@@ -1,5 +1,5 @@
 /**
- * The commands of the prompt: all of `walrus cli`, and `help`, `exit` and `quit`.
+ * Commands of the interactive shell: all `walrus cli` commands, plus `help`, `exit` and `quit`.
  *
  * @module
  */
@@ -9,14 +9,14 @@ import { type Output, wordOf } from "../common/mod.ts";
 import { shellCommand, type ShellParts, unknownCommandError } from "./parts.ts";
 import { shellCommands } from "./shell_commands.ts";
 
-/** Makes the commands. `exit` and `quit` call `onExit`. */
+/** Creates the commands. `exit` and `quit` call `onExit`. */
 export function promptCommands(parts: ShellParts, onExit: () => void): Command[] {
   const commands = shellCommands(parts);
   const leave = (name: string, summary: string) =>
     shellCommand(parts, { name, summary, examples: ["exit", "quit"] }).action(onExit);
   const help = shellCommand(parts, {
     name: "help",
-    summary: "Show this list, or the help of one command.",
+    summary: "List the commands, or show help for one command.",
     examples: ["help", "help put"],
   }).argument("[command]").action((name: string | undefined) => {
     if (name === undefined) return parts.output.out(listOf(commands, parts.output));
@@ -24,13 +24,13 @@ export function promptCommands(parts: ShellParts, onExit: () => void): Command[]
   });
   commands.push(
     help,
-    leave("exit", "Leave the prompt, like Ctrl-D."),
-    leave("quit", "Leave the prompt."),
+    leave("exit", "Exit the shell (same as Ctrl-D)."),
+    leave("quit", "Exit the shell."),
   );
   return commands;
 }
 
-/** Finds a command by its name, in any case. @throws {UsageError} that suggests a similar command. */
+/** Finds a command by name, ignoring case. @throws {UsageError} with a suggestion if it is unknown. */
 export function mustFind(commands: readonly Command[], name: string): Command {
   const found = commands.find((command) => command.name() === name.toLowerCase());
   if (found !== undefined) return found;
@@ -46,5 +46,5 @@ function listOf(commands: readonly Command[], { paint }: Output): string {
   const lines = rows.map(({ usage, summary }) =>
     `${paint("bold", usage.padEnd(width))}  ${summary}\n`
   );
-  return `${lines.join("")}For flags and examples of a command, type for example: help put\n`;
+  return `${lines.join("")}For a command's flags and examples, type help <command>, for example: help put\n`;
 }

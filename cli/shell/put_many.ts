@@ -1,5 +1,5 @@
 /**
- * Appends a stream of messages, many at a time.
+ * Produces a stream of messages, with many in flight.
  *
  * @module
  */
@@ -8,37 +8,37 @@ import { OutcomeUnknownError } from "../../client/errors.ts";
 import type { Bytes, NewMessage } from "../../client/mod.ts";
 import { FailureError } from "../common/mod.ts";
 
-/** Messages in flight. */
+/** Maximum number of messages in flight. */
 export const IN_FLIGHT_MAX = 8192;
 /**
- * Bytes in flight. Fewer messages are in flight if they are long, so that a slow link takes them within the time limit of a
- * request.
+ * Maximum number of bytes in flight. It limits the number of large messages, so that a slow link can transfer them
+ * within the request timeout.
  */
 const BYTES_IN_FLIGHT_MAX = 1024 * 1024;
 
-/** Ranges of unacknowledged messages that an error lists. Usually there is one. */
+/** Maximum number of unacknowledged ranges that an error lists. Usually there is only one. */
 const RANGES_SHOWN_MAX = 10;
 
 /** Appends one message. Resolves when it is acknowledged. */
 export type Put<M = Bytes | NewMessage> = (message: M) => Promise<unknown>;
 
 /**
- * Appends all messages in order and returns their number. After a failure it sends no more. `unit` is what an error calls a
- * message: "line", "record".
+ * Appends all messages in order, and returns their count. Stops sending after the first failure. `unit` is the word
+ * for a message in errors: "line" or "record".
  *
- * @throws {FailureError} that says which message failed first, and how many are acknowledged.
+ * @throws {FailureError} with the first failed message and the number of acknowledged messages.
  */
 export async function putMany<M extends Bytes | NewMessage>(
   put: Put<M>,
   messages: AsyncIterable<M>,
   { unit }: { unit: string },
 ): Promise<number> {
-  /** Oldest first. */
+  /** Pending sends, oldest first. */
   const inFlight: Promise<void>[] = [];
   let bytesInFlight = 0;
   let sent = 0;
   let acknowledged = 0;
-  /** Numbers of the messages that failed. There are at most `IN_FLIGHT_MAX`. */
+  /** Input numbers of the failed messages. At most `IN_FLIGHT_MAX` entries. */
   const refused: number[] = [];
   let unknown: Error | null = null;
   let failure: { number: number; error: Error } | null = null;
@@ -52,7 +52,7 @@ export async function putMany<M extends Bytes | NewMessage>(
   /** Returns `null` at the end of the source, or after a failure. */
   const nextMessage = () =>
     new Promise<M | null>((resolve, reject) => {
-      // After a failure, don't wait for the next message: it may take hours.
+      // After a failure, don't wait for the next input, which could take hours.
       stopWaiting = () => resolve(null);
       source.next().then(({ done, value }) => resolve(done ? null : value), reject);
     });
@@ -75,7 +75,7 @@ export async function putMany<M extends Bytes | NewMessage>(
       if (failure !== null) break;
     }
   } catch (error) {
-    // Reading the source failed. The messages before that are in flight or acknowledged.
+    // Reading the source failed. All earlier messages are in flight or acknowledged.
     handleFailure(sent + 1, error as Error);
   }
   source.return?.().catch(() => {}); // Don't await it: the source may still be waiting for input.
@@ -84,7 +84,7 @@ export async function putMany<M extends Bytes | NewMessage>(
   return sent;
 }
 
-/** Bytes of the message's value; characters of a text. */
+/** Returns the length of the message value: bytes, or UTF-16 code units for a string. */
 function lengthOf(message: Bytes | NewMessage): number {
   if (typeof message !== "string" && "value" in message) return message.value?.length ?? 0;
   return message.length;
@@ -102,19 +102,19 @@ function failureOf(
 ): FailureError {
   const { number, error } = failure;
   const { unit, sent, acknowledged, refused, unknown } = rest;
-  // The client's messages end with a full stop, those of nodes don't.
+  // Client errors end with a period, but server errors don't.
   const why = /[.!?]$/.test(error.message) ? error.message : `${error.message}.`;
-  const unsure = unknown === null ? "" : ` These may be in the topic or not.`;
+  const unsure = unknown === null ? "" : ` The unacknowledged ones may or may not have been written.`;
   // Messages after the first failed one may still be acknowledged, so list the failed ones.
   const which = refused.length > 1 ? `: ${rangesOf(refused)}` : "";
   return new FailureError(
     `${unit[0]!.toUpperCase()}${unit.slice(1)} ${number}: ${why} Of ${sent} ${unit}s sent, ` +
-      `${acknowledged} are acknowledged and ${sent - acknowledged} are not${which}.${unsure}`,
+      `${acknowledged} were acknowledged and ${sent - acknowledged} were not${which}.${unsure}`,
     { cause: unknown ?? error },
   );
 }
 
-/** Returns numbers as ranges: "3, 5 to 9". */
+/** Formats numbers as ranges: "3, 5 to 9". */
 function rangesOf(numbers: readonly number[]): string {
   const ranges: { first: number; last: number }[] = [];
   for (const number of numbers.toSorted((a, b) => a - b)) {

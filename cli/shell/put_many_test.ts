@@ -63,11 +63,11 @@ Deno.test("putMany() lists all messages that are not acknowledged", async () => 
 Deno.test("putMany() reports what is acknowledged if its source fails", async () => {
   async function* cutOff() {
     yield* lines(2);
-    throw new RangeError("It has more than 5 bytes.");
+    throw new RangeError("The line exceeds the limit of 5 bytes.");
   }
   await rejects(
     putMany(() => Promise.resolve(), cutOff(), UNIT),
-    /^FailureError: Line 3: It has more than 5 bytes\. Of 2 lines sent, 2 are acknowledged and 0/,
+    /^FailureError: Line 3: The line exceeds the limit of 5 bytes\. Of 2 lines sent, 2 are acknowledged and 0/,
   );
 });
 

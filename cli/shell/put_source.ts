@@ -1,5 +1,5 @@
 /**
- * Where `put` gets its messages: from the command line, a file, or standard input.
+ * The input of `put`: command-line arguments, a file, or standard input.
  *
  * @module
  */
@@ -15,25 +15,25 @@ export interface PutFlags {
   null?: boolean;
   json?: boolean;
   whole?: boolean;
-  /** The key of each message. */
+  /** Key for all messages. */
   key?: string;
-  /** The headers of each message. */
+  /** Headers for all messages. */
   header?: readonly { name: string; value: string }[];
 }
 
-/** One message, or many of them. */
+/** A single message, or a stream of messages. */
 export type PutSource =
   | { kind: "one"; message: Bytes | NewMessage }
   | { kind: "many"; messages: AsyncIterable<Bytes | NewMessage>; unit: string };
 
-/** Means standard input, in place of a message or a file name. */
+/** Selects standard input when used as the message or the file name. */
 const STANDARD_INPUT = "-";
-/** Deno puts this character in place of bytes in an argument that are not UTF-8. A file may contain the character itself. */
+/** Deno replaces invalid UTF-8 in arguments with this character. In files, the character is allowed. */
 const NOT_TEXT = "\ufffd";
-/** A longer message is refused before all of it is in memory. Nodes accept 16 MiB at most. */
+/** Larger input is rejected before it is fully buffered. Nodes accept at most 16 MiB. */
 const MESSAGE_BYTES_MAX = 256 * 1024 * 1024;
 
-/** Returns a function that opens the source. @throws {UsageError} if words and flags contradict each other. */
+/** Returns a function that opens the source. @throws {UsageError} if the arguments and flags conflict. */
 export function sourceOf(
   words: readonly string[],
   flags: PutFlags,
@@ -42,20 +42,20 @@ export function sourceOf(
   const isDash = words.length === 1 && words[0] === STANDARD_INPUT;
   const isStream = flags.file !== undefined || isDash;
   if (words.length > 0 && flags.file !== undefined) {
-    throw new UsageError("Give either a message or --file <path>, not both.");
+    throw new UsageError("Specify either a message or --file <path>, not both.");
   }
   if (words.length === 0 && !isStream) {
     const orInput = standardInput === null ? "" : ", or - to read standard input";
-    throw new UsageError(`There is no message. Give one, or --file <path>${orInput}.`);
+    throw new UsageError(`Missing message. Specify a message or --file <path>${orInput}.`);
   }
   if (!isStream) {
     if (flags.null || flags.json || flags.whole) {
-      throw new UsageError("--null, --json and --whole need - or --file <path> as the source.");
+      throw new UsageError("--null, --json and --whole require - or --file <path> as the source.");
     }
     const text = words.join(" ");
     if (text.includes(NOT_TEXT)) {
       throw new UsageError(
-        "The message is not UTF-8, so its bytes would be changed. Put it into a file and use " +
+        "The message is not valid UTF-8, so it can't be passed as an argument. Save it to a file and use " +
           `${standardInput === null ? "" : "- or "}--file <path>, with --whole.`,
       );
     }
@@ -64,7 +64,7 @@ export function sourceOf(
   }
   const path = flags.file ?? STANDARD_INPUT;
   if (path === STANDARD_INPUT && standardInput === null) {
-    throw new UsageError("The prompt reads standard input itself: use --file <path>.");
+    throw new UsageError("The interactive shell can't read messages from standard input: use --file <path>.");
   }
   return async () => {
     const stream = path === STANDARD_INPUT ? standardInput!() : await openFile(path);
@@ -87,7 +87,7 @@ async function* messagesOfJson(
   }
 }
 
-/** Returns the message with the key and the headers that the flags give. They replace its own. */
+/** Applies the key and headers from the flags. They override those of the message. */
 export function withFlags(
   message: Bytes | NewMessage,
   { key, header }: Pick<PutFlags, "key" | "header">,
@@ -104,7 +104,7 @@ async function openFile(path: string): Promise<AsyncIterable<Uint8Array>> {
   } catch (error) {
     throw new FailureError(`Can't read ${path}: ${systemReason(error)}.`, { cause: error });
   }
-  throw new FailureError(`${path} is a directory: give the path of a file.`);
+  throw new FailureError(`${path} is a directory: specify a file.`);
 }
 
 async function readWhole(stream: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
@@ -115,7 +115,7 @@ async function readWhole(stream: AsyncIterable<Uint8Array>): Promise<Uint8Array>
     lengthBytes += part.length;
     if (lengthBytes > MESSAGE_BYTES_MAX) {
       throw new FailureError(
-        `The message has more than ${MESSAGE_BYTES_MAX} bytes: without --whole, each line is a message.`,
+        `The message exceeds ${MESSAGE_BYTES_MAX} bytes: omit --whole to send each line as a message.`,
       );
     }
   }

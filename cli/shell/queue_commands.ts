@@ -1,5 +1,5 @@
 /**
- * `queues`: shows queues, changes, purges, moves and deletes them, and sends their dead letters back.
+ * `queues`: lists, configures, purges, seeks and deletes queues, and redrives their dead letters.
  *
  * @module
  */
@@ -28,24 +28,24 @@ import {
   type ShellParts,
 } from "./parts.ts";
 
-const COUNTS = ["waiting", "taken", "delayed", "retried", "dead letters", "lost"];
+const COUNTS = ["available", "in flight", "delayed", "retried", "dead letters", "lost"];
 const ONE_SENT: RedriveResult = { sent: 1, deleted: 0, left: 0 };
 
 function pathOf(topic: string, queue: string): `/v1/topics/${string}` {
   return `/v1/topics/${encodeURIComponent(topic)}/queues/${encodeURIComponent(queue)}`;
 }
 
-/** Makes the command with its subcommands. */
+/** Creates the `queues` command and its subcommands. */
 export function queuesCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "queues",
-    summary: "Show queues: what waits, and who works on what.",
-    note: '"retried" and "lost" count since the queue began. "lost" was deleted\n' +
-      "from the topic before a worker had finished it.",
+    summary: "Show queues, their backlog and their workers.",
+    note: '"retried" and "lost" are totals since the queue was created. "lost" counts\n' +
+      "messages that were deleted from the topic before they were acknowledged.",
     examples: ["queues", "queues mails senders"],
-  }).argument("[topic]", "only its queues")
-    .argument("[queue]", "show its workers and settings")
-    .option("--json", "print JSON, which has more details")
+  }).argument("[topic]", "list only the queues of this topic")
+    .argument("[queue]", "show the workers and settings of this queue")
+    .option("--json", "print JSON with more details")
     .action((topic: string | undefined, queue: string | undefined, { json }: { json?: boolean }) =>
       parts.withClient(async (client) => {
         if (queue !== undefined) {
@@ -75,7 +75,7 @@ function queuesTable(queues: readonly Queue[]): string[] {
       ...[waiting, taken, delayed, retried, deadLetters + dying, lost].map(grouped),
       oldestTime === null ? "-" : timeText(Date.parse(oldestTime)),
       silent > 0
-        ? `without ${counted(silent, "partition")}`
+        ? `${counted(silent, "partition")} unavailable`
         : queue.isFull
         ? "full"
         : queue.problem ?? "",
@@ -93,7 +93,7 @@ function detailsTables(details: QueueDetails): string[] {
     ...queuesTable([details]),
     ...workers.length === 0
       ? []
-      : ["", ...alignedTable(["worker", "taken"], workers, { right: ["taken"] })],
+      : ["", ...alignedTable(["worker", "in flight"], workers, { right: ["in flight"] })],
     "",
     ...alignedTable(["setting", "value", "description"], settings, { right: [] }),
   ];
@@ -103,13 +103,13 @@ function setCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "set",
     summary: "Create a queue, or change its settings.",
-    note: "Queues of the same name on other topics have the same settings.",
+    note: "Queues with the same name share their settings across topics.",
     examples: [
       "queues set mails senders",
       "queues set mails senders --config share.delivery.count.limit=10",
     ],
   }).argument("<topic>").argument("<queue>")
-    .addOption(configOption("a queue setting; can be repeated"))
+    .addOption(configOption("set a queue setting; can be repeated"))
     .action((topic: string, queue: string, { config = {} }: { config?: object }) =>
       parts.withClient(async (client) => {
         await client.http(`PUT ${pathOf(topic, queue)}`, { settings: config });
@@ -121,18 +121,18 @@ function setCommand(parts: ShellParts): Command {
 function purgeCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "purge",
-    summary: "Drop all waiting and delayed jobs of a queue.",
-    note: "Workers keep the jobs that they have. Dead letters and the topic don't change.\n" +
-      "If standard input is a terminal, it asks for confirmation first.",
+    summary: "Discard all available and delayed messages.",
+    note: "In-flight messages, dead letters and the topic are not affected.\n" +
+      "Prompts for confirmation if standard input is a terminal.",
     examples: ["queues purge mails senders", "queues purge mails senders --yes"],
   }).argument("<topic>").argument("<queue>")
-    .option("-y, --yes", "don't ask for confirmation")
+    .option("-y, --yes", "don't prompt for confirmation")
     .action((topic: string, queue: string, { yes }: { yes?: boolean }) =>
       parts.withClient(async (client) => {
-        const question = `Drop all waiting and delayed jobs of ${printableText(queue)}?`;
-        await mustConfirm(parts, { question, refusal: "Nothing was dropped.", yes });
+        const question = `Discard all available and delayed messages of ${printableText(queue)}?`;
+        await mustConfirm(parts, { question, refusal: "Nothing was purged.", yes });
         const { purged } = await client.http<QueuePurge>(`POST ${pathOf(topic, queue)}/purge`);
-        printOk(parts.output, ` ${counted(purged, "job")} dropped`);
+        printOk(parts.output, ` ${counted(purged, "message")} purged`);
       })
     );
 }
@@ -147,25 +147,25 @@ interface SeekFlags {
 function seekCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "seek",
-    summary: "Move a queue, to replay or to skip jobs.",
+    summary: "Reset a queue's offset to replay or skip messages.",
     note:
-      `A position is earliest, latest, an offset (for one partition), or a time:\n${TIME_FORMS}.\n` +
-      "Earlier jobs count as finished, later messages are new jobs, and leases end.\n" +
-      "If standard input is a terminal, it asks for confirmation first.",
+      `The target is earliest, latest, an offset (for one partition), or a time:\n${TIME_FORMS}.\n` +
+      "Earlier messages count as acknowledged, later messages become available, and\n" +
+      "all leases are revoked. Prompts for confirmation on a terminal.",
     examples: [
       "queues seek mails senders --to 2h --dry-run",
       "queues seek mails/3 senders --to 1200",
     ],
-  }).argument("<topic>", "name of the topic, or of a partition: logs/3", partitionOrTopic)
+  }).argument("<topic>", "topic, or partition such as logs/3", partitionOrTopic)
     .argument("<queue>")
-    .requiredOption("--to <position>", "where it continues", seekPosition)
-    .option("--dry-run", "only show what would change")
+    .requiredOption("--to <target>", "where the queue resumes delivery", seekPosition)
+    .option("--dry-run", "show the new offsets without applying them")
     .option("--json", "print JSON")
-    .option("-y, --yes", "don't ask for confirmation")
+    .option("-y, --yes", "don't prompt for confirmation")
     .action((place: string, queue: string, { dryRun = false, json, to, yes }: SeekFlags) =>
       parts.withClient(async (client) => {
-        const question = `Move ${printableText(queue)}, and end the leases of its workers?`;
-        await mustConfirm(parts, { question, refusal: "Nothing was moved.", yes: yes || dryRun });
+        const question = `Reset the offsets of ${printableText(queue)} and revoke all its leases?`;
+        await mustConfirm(parts, { question, refusal: "Nothing was changed.", yes: yes || dryRun });
         const { partition, topic } = splitPartition(place)!;
         const body = { ...to, dryRun, ...partition !== null && { partition } };
         const { changes } = await client.http<QueueChanges>(
@@ -180,7 +180,7 @@ function seekCommand(parts: ShellParts): Command {
     );
 }
 
-/** It also takes the words of `groups reset`. @throws {InvalidArgumentError} */
+/** Parses `--to`. Also accepts `beginning` and `end`, as `groups reset` does. @throws {InvalidArgumentError} */
 function seekPosition(text: string): { to: string } | { offset: number } | { time: string } {
   if (text === "earliest" || text === "beginning") return { to: "earliest" };
   if (text === "latest" || text === "end") return { to: "latest" };
@@ -188,24 +188,24 @@ function seekPosition(text: string): { to: string } | { offset: number } | { tim
   const time = parseTime(text, Date.now());
   if (time !== null) return { time: new Date(time).toISOString() };
   throw new InvalidArgumentError(
-    `It must be earliest, latest, an offset, or a time that has passed: ${TIME_FORMS}.`,
+    `Expected earliest, latest, an offset, or a time in the past: ${TIME_FORMS}.`,
   );
 }
 
 function deadLetterOffset(text: string): number {
   if (/^\d{1,15}$/.test(text)) return Number(text);
-  throw new InvalidArgumentError("It must be a number, as `queues dead-letters` shows it.");
+  throw new InvalidArgumentError("Expected a dead letter id, as listed by `queues dead-letters`.");
 }
 
 function deadLettersCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "dead-letters",
-    summary: "List a queue's dead letters that were not sent back.",
-    note: "The oldest come first, up to 50 at a time.",
+    summary: "List dead letters that have not been redriven.",
+    note: "Lists up to 50 dead letters, oldest first.",
     examples: ["queues dead-letters mails senders", "queues dead-letters mails senders --from 50"],
   }).argument("<topic>").argument("<queue>")
-    .option("--from <letter>", "begin at this letter", deadLetterOffset)
-    .option("--json", "print JSON, which has the beginning of each value")
+    .option("--from <id>", "start at this dead letter", deadLetterOffset)
+    .option("--json", "print JSON, including a preview of each value")
     .action((topic: string, queue: string, { from = 0, json }: { from?: number; json?: boolean }) =>
       parts.withClient(async (client) => {
         const page = await client.http<DeadLetterPage>(
@@ -218,10 +218,10 @@ function deadLettersCommand(parts: ShellParts): Command {
           time === null ? "-" : timeText(Date.parse(time)),
           reason,
         ]);
-        const counts = ["letter", "partition", "offset", "attempts"];
-        const table = () => alignedTable([...counts, "written", "reason"], rows, { right: counts });
+        const counts = ["id", "partition", "offset", "attempts"];
+        const table = () => alignedTable([...counts, "time", "reason"], rows, { right: counts });
         printTable(parts, page, { json, table });
-        if (page.next !== null) parts.warn(`There may be more: add --from ${Number(page.next)}`);
+        if (page.next !== null) parts.warn(`For the next page, add --from ${Number(page.next)}`);
       })
     );
 }
@@ -229,11 +229,11 @@ function deadLettersCommand(parts: ShellParts): Command {
 function redriveCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "redrive",
-    summary: "Let the messages of dead letters wait again.",
-    note: "Only this queue gets them, with all their attempts.",
+    summary: "Make dead-lettered messages available again.",
+    note: "Only this queue redelivers them. Their delivery count is reset.",
     examples: ["queues redrive mails senders", "queues redrive mails senders 17"],
   }).argument("<topic>").argument("<queue>")
-    .argument("[letter]", "only this one, as `dead-letters` shows it", deadLetterOffset)
+    .argument("[id]", "redrive only this dead letter (see dead-letters)", deadLetterOffset)
     .option("--json", "print JSON")
     .action((
       topic: string,
@@ -246,13 +246,13 @@ function redriveCommand(parts: ShellParts): Command {
         const result = letter === undefined
           ? await client.http<RedriveResult>(`POST ${path}/redrive`)
           : await client.http(`POST ${path}/dead-letters/${letter}/redrive`).then(() => ONE_SENT);
-        const names = ["sent back", "no longer there", "left"];
+        const names = ["redriven", "already deleted", "remaining"];
         const row = [result.sent, result.deleted, result.left].map(grouped);
         printTable(parts, result, {
           json,
           table: () => alignedTable(names, [row], { right: names }),
         });
-        if (result.left > 0) parts.warn("Run it again for the rest, when workers have made room.");
+        if (result.left > 0) parts.warn("Run the command again after workers have reduced the backlog.");
       })
     );
 }
@@ -260,15 +260,15 @@ function redriveCommand(parts: ShellParts): Command {
 function deleteCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "delete",
-    summary: "Delete a queue. The topic keeps its messages.",
-    note: "Workers get an error until `queues set` creates it again.\n" +
-      "If standard input is a terminal, it asks for confirmation first.",
+    summary: "Delete a queue. The topic retains its messages.",
+    note: "Workers receive errors until `queues set` creates the queue again.\n" +
+      "Prompts for confirmation if standard input is a terminal.",
     examples: ["queues delete mails senders", "queues delete mails senders --yes"],
   }).argument("<topic>").argument("<queue>")
-    .option("-y, --yes", "don't ask for confirmation")
+    .option("-y, --yes", "don't prompt for confirmation")
     .action((topic: string, queue: string, { yes }: { yes?: boolean }) =>
       parts.withClient(async (client) => {
-        const question = `Delete ${printableText(queue)}, and forget which messages are finished?`;
+        const question = `Delete ${printableText(queue)} and its delivery state?`;
         await mustConfirm(parts, { question, refusal: "Nothing was deleted.", yes });
         await client.http(`DELETE ${pathOf(topic, queue)}`);
         printOk(parts.output);

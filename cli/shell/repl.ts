@@ -1,5 +1,5 @@
 /**
- * `walrus cli` without a command: a prompt that runs one command per line.
+ * The interactive shell that `walrus cli` starts without a command. It runs one command per line.
  *
  * @module
  */
@@ -30,20 +30,20 @@ import { mustFind, promptCommands } from "./prompt_commands.ts";
 import { withTopicHint } from "./topic_hint.ts";
 import { splitWords } from "./words.ts";
 
-/** Number of topics that completion remembers. */
+/** Maximum number of topic names cached for completion. */
 const TOPICS_MAX = 1000;
 
 /** Options of {@link runRepl}. */
 export interface ReplOptions {
   client: WalrusClient;
   output: Output;
-  /** True: prints a greeting and a prompt, and edits lines. False: only reads lines, and returns 1 if one failed. */
+  /** If true, prints a greeting and a prompt, and enables line editing. If false, any failed line causes exit code 1. */
   isInteractive: boolean;
-  /** Names the node in the greeting. Default: its address. */
+  /** Name of the node in the greeting. Default: its address. */
   place?: string | undefined;
 }
 
-/** Runs lines until `exit`, `quit` or the end of input. Returns the exit code. */
+/** Runs commands until `exit`, `quit` or the end of input. Returns the exit code. */
 export async function runRepl(options: ReplOptions): Promise<number> {
   const { client, output, isInteractive, place } = options;
   const path = isInteractive ? historyPath((name) => Deno.env.get(name)) : null;
@@ -60,25 +60,25 @@ export async function runRepl(options: ReplOptions): Promise<number> {
     removeHistoryDuplicates: true,
   });
   editor.on("history", (lines: string[]) => {
-    // Node's editor takes an answer for a line like any other.
+    // `readline` adds a password to the history like any other line, so remove it.
     if (session.isPromptingSecret) lines.shift();
     keepHistory(path, lines);
   });
   editor.on("SIGINT", () => {
     if (session.interrupt()) return;
-    output.out(editor.line === "" ? "\n(type exit or Ctrl-D to leave)\n" : "^C\n");
+    output.out(editor.line === "" ? "\n(type exit or press Ctrl-D to quit)\n" : "^C\n");
     editor.write(null, { ctrl: true, name: "e" });
     editor.write(null, { ctrl: true, name: "u" });
     editor.prompt();
   });
-  // Ctrl-D, or the terminal was closed. Not for scripts: their input ends before the last command has run.
+  // Interrupt on Ctrl-D or a closed terminal. A script's input ends before its last command runs, so skip scripts.
   if (isInteractive) editor.on("close", () => session.interrupt());
   if (isInteractive) await session.learnNames();
   if (isInteractive) {
     output.out(
       `Connected to ${
         place ?? client.address
-      }. Type help for a list of commands, Tab to complete, Ctrl-D to leave.\n`,
+      }. Type help for a list of commands, Tab to complete, Ctrl-D to quit.\n`,
     );
   }
   try {
@@ -95,14 +95,14 @@ function keepHistory(path: string | null, lines: readonly string[]): void {
   try {
     saveHistory(path, lines);
   } catch {
-    // Without a writable home directory, the prompt works without history.
+    // Without a writable home directory, the shell works but doesn't persist its history.
   }
 }
 
 class ReplSession {
   hasFailed = false;
   isLeft = false;
-  /** The next line is a password: it must not be shown or kept. */
+  /** Whether the next line is a password, which must not be echoed or saved. */
   isPromptingSecret = false;
   readonly #client: WalrusClient;
   readonly #output: Output;
@@ -110,7 +110,7 @@ class ReplSession {
   readonly #topics = new Set<string>();
   #editor: readline.Interface | null = null;
   #nodes: number[] = [];
-  /** Aborts the running command at Ctrl-C; `null` while no such command runs. */
+  /** Aborts the running command on Ctrl-C. `null` if no interruptible command is running. */
   #running: AbortController | null = null;
 
   constructor({ client, output, isInteractive }: ReplOptions) {
@@ -129,7 +129,7 @@ class ReplSession {
     };
   }
 
-  /** Learns the names of topics from earlier sessions, for completion. */
+  /** Collects topic names for completion from the history of earlier sessions. */
   learnFromHistory(history: readonly string[]): void {
     const commands = this.#commands();
     for (const line of history.slice(0, TOPICS_MAX)) {
@@ -139,7 +139,7 @@ class ReplSession {
     }
   }
 
-  /** Learns the names of topics and nodes, for completion. Works without them if the node doesn't answer. */
+  /** Fetches topic names and node ids for completion. Ignores errors. */
   async learnNames(): Promise<void> {
     const [topics, nodes] = await Promise.all([
       this.#client.http<TopicPage>(`GET /v1/topics?limit=${TOPICS_MAX}`)
@@ -161,13 +161,13 @@ class ReplSession {
     return this.#running !== null;
   }
 
-  /** Runs lines until `exit`, `quit` or the end of input. */
+  /** Runs commands until `exit`, `quit` or the end of input. */
   async run(editor: readline.Interface): Promise<void> {
     this.#editor = editor;
     let isClosed = false;
     editor.on("close", () => isClosed = true);
     editor.prompt();
-    // Lines that arrive while a command runs wait here, in order.
+    // Lines that arrive while a command is running are queued in order.
     for await (const line of linesOf(editor)) {
       await this.#handleLine(line);
       if (this.isLeft) return;
@@ -189,12 +189,12 @@ class ReplSession {
       );
       this.#learnTopic(command, words[0]);
     } catch (error) {
-      // Stop here: nobody would see the messages that the next commands take.
+      // Stop if the output is closed. Otherwise later commands would consume messages and discard them.
       if (error instanceof Deno.errors.BrokenPipe || error instanceof OutputError) throw error;
       if (!(error instanceof CommanderError)) {
         return this.#complain(describeError(error, { withStack: false }));
       }
-      // The parser has printed its own errors already. Exit code 0 means help.
+      // The parser has already printed its own errors. Exit code 0 means that it printed help.
       if (error.exitCode !== 0) this.hasFailed = true;
     }
   }
@@ -220,9 +220,9 @@ class ReplSession {
     const onKey = (typed: string | undefined) => {
       if (typed !== key) return;
       controller.abort();
-      this.#editor!.write(null, { ctrl: true, name: "u" }); // it is in the next line already
+      this.#editor!.write(null, { ctrl: true, name: "u" }); // remove the key from the next input line
     };
-    // Without a terminal, nothing emits this event.
+    // This event is emitted only on a terminal.
     if (key !== undefined) process.stdin.on("keypress", onKey);
     try {
       return await action(controller.signal);
@@ -232,9 +232,9 @@ class ReplSession {
     }
   }
 
-  /** Asks for a password. Ctrl-C means none. */
+  /** Prompts for a password. Returns an empty string on Ctrl-C. */
   async #promptSecret(question: string): Promise<string> {
-    // The editor has no public way to hide what is typed.
+    // `readline` has no public API to disable echo.
     const editor = this.#editor! as readline.Interface & { _writeToOutput: (text: string) => void };
     const write = editor._writeToOutput;
     this.isPromptingSecret = true;
@@ -253,7 +253,7 @@ class ReplSession {
     }
   }
 
-  /** Asks a question. The next typed line is the answer; Ctrl-C means no. */
+  /** Prompts for confirmation, and reads the reply from the next line. Ctrl-C means no. */
   #confirm(question: string): Promise<boolean> {
     return this.#interruptible((signal) =>
       new Promise((resolve) => {
@@ -279,7 +279,7 @@ function rootOf(commands: readonly Command[]): Command {
   return root;
 }
 
-/** Inserts `--` before the first quoted word with a dash, so that the message is not parsed as flags. */
+/** Inserts `--` before the first quoted word that starts with a dash, so that a message isn't parsed as flags. */
 function withMark(
   command: Command,
   { words, isQuoted }: { words: readonly string[]; isQuoted: readonly boolean[] },
@@ -290,7 +290,7 @@ function withMark(
 }
 
 /**
- * Yields the entered lines. The editor's own iterator would lose lines that arrive in one chunk with the end of input.
+ * Yields the input lines. The `readline` iterator would lose lines that arrive together with the end of input.
  */
 async function* linesOf(editor: readline.Interface): AsyncGenerator<string> {
   const lines: string[] = [];

@@ -1,5 +1,5 @@
 /**
- * The command `topics replication`: shows or changes a topic's replication factor.
+ * `topics replication`: shows or changes a topic's replication factor.
  *
  * @module
  */
@@ -11,28 +11,28 @@ import { printableJson } from "../../world/mod.ts";
 import { integerBetween } from "../common/mod.ts";
 import { mustConfirm, printOk, shellCommand, type ShellParts, topicName } from "./parts.ts";
 
-/** Makes the command. */
+/** Creates the `replication` subcommand. */
 export function replicationCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "replication",
     summary: "Show or change a topic's replication factor.",
-    note: "Segments follow in the background; without a factor, it shows the progress.\n" +
-      "With a factor, the cluster chooses the nodes again, also of assigned partitions.",
+    note: "Replicas are added or removed in the background. Omit the factor to see the\n" +
+      "progress. Setting a factor also clears any manual partition assignments.",
     examples: ["topics replication logs", "topics replication logs 3"],
   }).argument("<topic>", "", topicName)
-    .argument("[factor]", "replicas of each segment", integerBetween(1, REPLICATION_FACTOR_MAX))
+    .argument("[factor]", "new replication factor", integerBetween(1, REPLICATION_FACTOR_MAX))
     .option("--json", "print JSON")
-    .option("-y, --yes", "don't ask before the factor is lowered")
+    .option("-y, --yes", "don't prompt before lowering the factor")
     .action((topic: string, factor: number | undefined, _: unknown, command: Command) =>
       parts.withClient(async (client) => {
-        // `topics` has --json too, and takes it first.
+        // The parent command `topics` also has --json, and parses it first.
         const flags = command.optsWithGlobals<{ json?: boolean; yes?: boolean }>();
         const path = `/v1/topics/${encodeURIComponent(topic)}/replication` as const;
         let now = await client.http<Replication>(`GET ${path}`);
         if (factor !== undefined) {
           const question =
             `Lower the replication factor of ${topic} from ${now.replicationFactor} ` +
-            `to ${factor}, and delete the other replicas?`;
+            `to ${factor} and delete the excess replicas?`;
           const yes = flags.yes || factor >= now.replicationFactor;
           await mustConfirm(parts, { question, refusal: "Nothing was changed.", yes });
           await client.http(`PUT ${path}`, { replicationFactor: factor });
@@ -51,6 +51,6 @@ function replicationText(now: Replication): string {
     `replication factor: ${replicationFactor}`,
     ...assignedPartitions > 0 ? [`assigned partitions: ${assignedPartitions}`] : [],
     `partitions in progress: ${partitionsInProgress}`,
-    ...segmentsToCopy > 0 ? [`segments to copy: ${segmentsToCopy}`] : [],
+    ...segmentsToCopy > 0 ? [`segments to replicate: ${segmentsToCopy}`] : [],
   ].join(", ");
 }

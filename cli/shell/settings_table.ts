@@ -1,5 +1,5 @@
 /**
- * `topics --settings`: lists the settings of topics.
+ * `topics --settings`: lists the topic settings.
  *
  * @module
  */
@@ -8,7 +8,7 @@ import { defaultTextOf, type Setting } from "../../server/common/setting.ts";
 import { TOPIC_SETTINGS } from "../../server/metadata/topic_settings.ts";
 import { alignedTable } from "./cluster_view.ts";
 
-/** Makes the table of names, defaults and descriptions. */
+/** Returns the table of setting names, defaults and descriptions. */
 export function settingsTable(): string[] {
   const rows = Object.values<Setting>(TOPIC_SETTINGS)
     .map((setting) => [setting.name, defaultTextOf(setting) ?? "-", setting.description]);

@@ -1,5 +1,5 @@
 /**
- * `walrus cli`: its flags, its commands, and the prompt if no command is given.
+ * `walrus cli`: its flags and subcommands. Without a subcommand it starts the interactive shell.
  *
  * @module
  */
@@ -32,7 +32,7 @@ import { withTopicHint } from "./topic_hint.ts";
 const TIMEOUT_MS_DEFAULT = 10_000;
 const TIMEOUT_MS_MAX = 3_600_000;
 const WAIT_SECONDS_MAX = 3_600;
-/** Pause between two rounds over all addresses while no node answers. */
+/** Backoff between passes over the addresses while no node accepts connections. */
 const CONNECT_POLL_MS = 100;
 
 const NO_RETRY = { connectUntilMs: 0 };
@@ -43,33 +43,33 @@ interface ShellFlags extends AccessFlags {
   wait: number;
 }
 
-/** Makes the command. `onExitCode` is called with a command's exit code. */
+/** Creates the `cli` command. `onExitCode` receives the exit code of a subcommand. */
 export function makeShellCommand(output: Output, onExitCode: (code: number) => void): Command {
   const shell = new Command("cli")
-    .addOption(addressOption("nodes to ask"))
+    .addOption(addressOption("nodes to connect to"))
     .option(
       "--timeout <ms>",
-      "time limit for each request",
+      "request timeout",
       integerBetween(1, TIMEOUT_MS_MAX),
       TIMEOUT_MS_DEFAULT,
     )
     .option(
       "--wait <seconds>",
-      "wait for a node that is starting",
+      "wait for a node to become ready",
       integerBetween(0, WAIT_SECONDS_MAX),
       0,
     )
     .usage("[options] [command]")
     .argument("[command]")
-    .argument("[words...]") // so that the error names a mistyped command, not the words after it
+    .argument("[words...]") // so that the error reports the unknown command, not excess arguments
     .helpCommand(true)
     .addHelpText("after", SHELL_HELP);
   addAccessOptions(shell)
-    .option("--data-dir <path>", "full access at this directory's node; no --addr");
+    .option("--data-dir <path>", "connect to a local node as superuser");
   let known: Access | null = null;
   const access = () => {
     const flags = shell.opts<ShellFlags>();
-    // A password is asked for only once. A node has another token after each start.
+    // Cache the credentials to prompt only once. Don't cache the owner token, which changes at each restart.
     if (known === null || flags.dataDir) known = accessOf(flags, passwordPrompt(output));
     return known;
   };
@@ -102,7 +102,7 @@ export function makeShellCommand(output: Output, onExitCode: (code: number) => v
       const { runRepl } = await import("./repl.ts");
       const isInteractive = Deno.stdin.isTerminal() && Deno.stdout.isTerminal();
       const { dataDir } = shell.opts<ShellFlags>();
-      const place = dataDir ? `the node of ${dataDir}` : undefined;
+      const place = dataDir ? `the node in ${dataDir}` : undefined;
       return await runRepl({ client, output, isInteractive, place });
     });
   });
@@ -111,7 +111,7 @@ export function makeShellCommand(output: Output, onExitCode: (code: number) => v
 }
 
 /**
- * Connects to a node; with `--wait`, to one that is ready. Tries again until `connectUntilMs` or the end of `--wait`.
+ * Connects to a node, which must also be ready if `--wait` is set. Retries until `connectUntilMs` or `--wait` expires.
  *
  * @throws {ClientError} if no node accepts a connection in time.
  */
@@ -122,7 +122,7 @@ async function connect(
   const { WalrusClient } = await import("../../client/mod.ts");
   const readyUntilMs = performance.now() + wait * 1000;
   const endMs = Math.max(readyUntilMs, connectUntilMs);
-  // The first node that answers may not be the first that is ready, so each round begins with the next address.
+  // Rotate the addresses on each pass, because the first node to respond may not be the first to become ready.
   for (
     let inTurn = dataDir ? [OWNER_SOCKET_ADDRESS] : addr;;
     inTurn = [...inTurn.slice(1), inTurn[0]!]
@@ -132,12 +132,12 @@ async function connect(
       if (wait === 0) return client;
       const isReady = await client.http<LocalNode>("GET /v1/node")
         .then((node) => node.raftLeader !== null && !node.storageFailure)
-        // A node that knows the rights is ready, even if this user may not describe the cluster.
+        // A node that can evaluate ACLs is ready, even if it denies this request.
         .catch((error) => error instanceof ForbiddenError);
       if (isReady || performance.now() >= readyUntilMs) return client;
       await client.close();
     } catch (error) {
-      // A node that starts writes its token first.
+      // A starting node may not have written its owner token yet.
       const isStarting = error instanceof ConnectError ||
         (dataDir !== undefined && error instanceof FailureError);
       if (!isStarting || performance.now() >= endMs) throw error;
@@ -147,7 +147,7 @@ async function connect(
 }
 
 const SHELL_HELP = `
-Exit codes: 0 done, 1 error, 2 wrong usage, 3 nothing to read, 4 outcome unknown
+Exit codes: 0 success, 1 error, 2 usage error, 3 no messages, 4 outcome unknown
 Environment: WALRUS_ADDR, WALRUS_TLS_CA, WALRUS_USER, WALRUS_PASSWORD_FILE.
 
 Examples:

@@ -1,5 +1,5 @@
 /**
- * All commands for a cluster, for the command line and for the prompt.
+ * All cluster commands, shared by the command line and the interactive shell.
  *
  * @module
  */
@@ -13,7 +13,7 @@ import { queuesCommand } from "./queue_commands.ts";
 import { transactionsCommand } from "./transaction_commands.ts";
 import { userCommands } from "./user_commands.ts";
 
-/** Makes new commands at each call, because a command's parser keeps the values that it has read. */
+/** Creates new command objects on each call, because a command retains the values that it has parsed. */
 export function shellCommands(parts: ShellParts): Command[] {
   return [
     ...messageCommands(parts),

@@ -1,5 +1,5 @@
 /**
- * Formats messages and JSON for people.
+ * Formats messages and JSON for display on a terminal.
  *
  * @module
  */
@@ -8,8 +8,8 @@ import { printableJson, printableText } from "../../world/mod.ts";
 import type { Paint } from "../common/mod.ts";
 
 /**
- * Returns a message as printable text: UTF-8 unchanged, but control characters and invalid bytes escaped (`\r`, `\x1b`,
- * `\xff`).
+ * Converts a message to printable text. Valid UTF-8 is unchanged. Control characters and invalid bytes are escaped
+ * (`\r`, `\x1b`, `\xff`).
  */
 export function printable(message: Uint8Array): string {
   const decoder = new TextDecoder();
@@ -28,10 +28,10 @@ export function printable(message: Uint8Array): string {
   return text + textOf(start, message.length);
 }
 
-/** The smallest character that UTF-8 encodes with so many bytes. */
+/** Smallest code point for each UTF-8 sequence length, to detect overlong encodings. */
 const SMALLEST_OF_LENGTH = [0, 0, 0x80, 0x800, 0x10000];
 
-/** Returns the length of the UTF-8 character at `at`, or 0 if there is none (RFC 3629). */
+/** Returns the length of the UTF-8 sequence at `at`, or 0 if it is invalid (RFC 3629). */
 function characterBytes(bytes: Uint8Array, at: number): number {
   const first = bytes[at]!;
   if (first < 0x80) return 1;
@@ -52,7 +52,7 @@ function hex(byte: number): string {
   return `\\x${byte.toString(16).padStart(2, "0")}`;
 }
 
-/** Returns JSON on several lines, with keys in colour. */
+/** Returns indented JSON with coloured keys. */
 export function showJson(value: unknown, paint: Paint): string {
   const text = printableJson(value, { indent: 2 });
   return text.replace(

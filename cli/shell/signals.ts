@@ -1,5 +1,5 @@
 /**
- * Ctrl-C for commands that run until it comes.
+ * Ctrl-C handling for long-running commands.
  *
  * @module
  */
@@ -9,8 +9,8 @@ import type { Interruptible } from "./parts.ts";
 const SIGNALS: readonly Deno.Signal[] = ["SIGINT", "SIGTERM"];
 
 /**
- * Runs `action`. The first SIGINT or SIGTERM aborts `action` instead of ending the process; the second one ends it. `key`
- * does the same as the first one, if standard input and output are a terminal.
+ * Runs `action`. The first SIGINT or SIGTERM aborts `action`, and the second terminates the process. Pressing `key`
+ * also aborts `action`, if standard input and output are both terminals.
  */
 export async function interruptibleBySignals<T>(
   action: Interruptible<T>,
@@ -24,8 +24,8 @@ export async function interruptibleBySignals<T>(
     forget();
   };
   for (const signal of signals) Deno.addSignalListener(signal, stop);
-  // In the background (`watch --json > rates &`), to ask for the terminal's keys would stop the process. And in front of a
-  // pager, they are for that.
+  // Don't read keys if the output is redirected. In a background job (`watch --json > rates &`) that would suspend the
+  // process, and with a pager the keys belong to the pager.
   const hasKeys = key !== undefined && Deno.stdin.isTerminal() && Deno.stdout.isTerminal();
   if (hasKeys) onTyped(key, () => controller.abort()).catch(() => {});
   try {
@@ -36,7 +36,7 @@ export async function interruptibleBySignals<T>(
   }
 }
 
-/** Calls `onKey` each time that `key` is typed, without Enter. Ctrl-C stays a signal. */
+/** Calls `onKey` whenever `key` is pressed, without waiting for Enter. Ctrl-C still raises a signal. */
 async function onTyped(key: string, onKey: () => void): Promise<void> {
   Deno.stdin.setRaw(true, { cbreak: Deno.build.os !== "windows" });
   for await (const keys of Deno.stdin.readable) {

@@ -1,5 +1,5 @@
 /**
- * Suggests a similar topic for one that doesn't exist.
+ * Suggests a similar topic name when a topic doesn't exist.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import type { WalrusClient } from "../../client/mod.ts";
 import { FailureError, nearest } from "../common/mod.ts";
 import { listOf } from "./lists.ts";
 
-/** Runs `action`. If it fails because of an unknown topic, the error suggests a topic with a similar name. */
+/** Runs `action`, and adds a similar topic name to any unknown-topic error. */
 export async function withTopicHint<T>(
   client: Pick<WalrusClient, "http">,
   action: () => Promise<T>,
@@ -22,7 +22,7 @@ export async function withTopicHint<T>(
       : undefined;
     if (topic === undefined) throw error;
     const topics = await listOf(client, "topics").catch(() => []);
-    // Without the topic itself: it may have been created meanwhile.
+    // Exclude the topic itself, which may have been created in the meantime.
     const near = nearest(topic, topics.map(({ name }) => name).filter((name) => name !== topic));
     if (near === undefined) throw error;
     const message = (error as Error).message;

@@ -1,5 +1,5 @@
 /**
- * `transactions`: shows the open transactions and who waits because of them, and aborts one.
+ * `transactions`: lists open transactions and the consumer groups that they block, and aborts a transaction.
  *
  * @module
  */
@@ -11,18 +11,18 @@ import { FailureError } from "../common/mod.ts";
 import { alignedTable, counted, grouped } from "./cluster_view.ts";
 import { mustConfirm, printOk, printTable, shellCommand, type ShellParts } from "./parts.ts";
 
-/** Shown for an unknown value. */
+/** Placeholder for an unknown value. */
 const NONE = "-";
 
-/** Makes the command with its subcommand. */
+/** Creates the `transactions` command and its subcommand. */
 export function transactionsCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "transactions",
-    summary: "Show open transactions, and who waits for them.",
-    note: "Readers of committed messages wait at the first message of the oldest open\n" +
-      'transaction. "held" counts the messages from there on.',
+    summary: "Show open transactions and blocked groups.",
+    note: "read_committed consumers stop at the first message of the oldest open\n" +
+      'transaction. "unstable" is the number of messages from that offset on.',
     examples: ["transactions", "transactions --json"],
-  }).option("--json", "print JSON, which has more details")
+  }).option("--json", "print JSON with more details")
     .action(({ json }: { json?: boolean }) =>
       parts.withClient(async (client) => {
         const list = await client.http<TransactionList>("GET /v1/transactions");
@@ -33,7 +33,7 @@ export function transactionsCommand(parts: ShellParts): Command {
 }
 
 function transactionsTable({ transactions }: TransactionList): string[] {
-  const counts = ["open s", "timeout s", "held"];
+  const counts = ["age s", "timeout s", "unstable"];
   const seconds = (ms: number | null) => ms === null ? NONE : grouped(Math.round(ms / 1000));
   const rows = transactions.map(({ id, openMs, owner, state, timeoutMs, waiting, ...more }) => [
     id ?? NONE,
@@ -46,7 +46,7 @@ function transactionsTable({ transactions }: TransactionList): string[] {
     more.partitions.join(", ") || NONE,
     [...new Set(waiting.flatMap(({ groups }) => groups ?? []))].join(", ") || NONE,
   ]);
-  const head = ["id", "producer", "user", "state", ...counts, "partitions", "groups that wait"];
+  const head = ["id", "producer", "user", "state", ...counts, "partitions", "blocked groups"];
   return alignedTable(head, rows, { right: counts });
 }
 
@@ -54,11 +54,11 @@ function abortCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "abort",
     summary: "Abort an open transaction.",
-    note: "Its messages are never read, and its producer is fenced.\n" +
-      "If standard input is a terminal, it asks for confirmation first.",
+    note: "read_committed consumers skip its messages, and its producer is fenced.\n" +
+      "Prompts for confirmation if standard input is a terminal.",
     examples: ["transactions abort billing-1", "transactions abort 4711 --yes"],
-  }).argument("<id>", "its transactional id, or the number of its producer")
-    .option("-y, --yes", "don't ask for confirmation")
+  }).argument("<id>", "transactional id or producer id")
+    .option("-y, --yes", "don't prompt for confirmation")
     .action((name: string, { yes }: { yes?: boolean }) =>
       parts.withClient(async (client) => {
         const { transactions } = await client.http<TransactionList>("GET /v1/transactions");
@@ -78,5 +78,5 @@ function abortCommand(parts: ShellParts): Command {
 
 function questionOf({ id, openMs, producerId }: Transaction): string {
   const age = counted(Math.round(openMs / 1000), "second");
-  return printableText(`Abort the transaction of ${id ?? producerId}, which is open for ${age}?`);
+  return printableText(`Abort the transaction of ${id ?? producerId}, which has been open for ${age}?`);
 }

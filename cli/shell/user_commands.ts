@@ -1,5 +1,5 @@
 /**
- * The commands for users and their rights: `users`, `grant`, `revoke`.
+ * Commands that manage users and ACLs: `users`, `grant`, `revoke`.
  *
  * @module
  */
@@ -27,11 +27,11 @@ import {
   USER_NAME_RULE,
 } from "../../server/common/acls.ts";
 
-/** The word for "no limit" in a quota. */
+/** The flag value that removes a quota limit. */
 const NO_LIMIT = "none";
-/** Operations, resource and name. */
+/** An ACL has at most three words: operations, resource type and resource name. */
 const ACL_WORDS_MAX = 3;
-/** A longer line is no password. */
+/** Maximum length of a password line. */
 const PASSWORD_BYTES_MAX = 1024;
 const NOTHING = "-";
 
@@ -39,7 +39,7 @@ interface PasswordFlags {
   file?: string;
 }
 
-/** The parser can't return `null`. */
+/** A quota flag's value. It uses `NO_LIMIT` because an option parser can't return `null`. */
 type Limit = number | typeof NO_LIMIT;
 
 interface QuotaFlags {
@@ -50,7 +50,7 @@ interface QuotaFlags {
   groupBytes?: Limit;
 }
 
-/** Makes the commands, in the order of the help. */
+/** Creates the commands, in the order in which the help lists them. */
 export function userCommands(parts: ShellParts): Command[] {
   return [usersCommand(parts), aclsCommand(parts, "grant"), aclsCommand(parts, "revoke")];
 }
@@ -59,13 +59,13 @@ function usersCommand(parts: ShellParts): Command {
   const users = shellCommand(parts, {
     name: "users",
     summary: "List, add and remove users.",
-    note: `Without a command it lists all users. "${ANONYMOUS}" stands for clients that\n` +
-      "don't log in; all users have its rights, too.",
+    note: `Without a command, lists all users. "${ANONYMOUS}" represents unauthenticated\n` +
+      "clients. Its ACLs also apply to all other users.",
     examples: ["users", "users add alice"],
   }).option("--json", "print the list as JSON")
     .usage("[options] [command]")
     .argument("[command]")
-    .argument("[words...]"); // so that the error names a mistyped command, not the words after it
+    .argument("[words...]"); // so that the error reports the unknown command, not excess arguments
   const commands = [
     addCommand(parts),
     removeCommand(parts),
@@ -80,14 +80,14 @@ function usersCommand(parts: ShellParts): Command {
     await parts.withClient(async (client) => {
       const list = await listOf(client, "users");
       if (list.length === 0) {
-        parts.warn("There are no users. Whoever reaches a node has the same access as you.");
+        parts.warn("No users exist. Any client that connects like this one has the same access.");
       }
       printTable(parts, { users: list }, { json, table: () => usersTable(list) });
     });
   });
 }
 
-/** Makes the table of all users, with one line for each resource that they have rights on. */
+/** Returns the table of users, with one row per resource on which a user has ACLs. */
 export function usersTable(users: readonly User[]): string[] {
   const hasQuotas = users.some(({ quota }) => limitsOf(quota) !== NOTHING);
   const rows = users.flatMap(({ canLogIn, name, quota, rights }) => {
@@ -98,11 +98,11 @@ export function usersTable(users: readonly User[]): string[] {
       i,
     ) => [...i === 0 ? whole : whole.map(() => ""), text]);
   });
-  const head = ["user", "can log in", ...hasQuotas ? ["quota"] : [], "rights"];
+  const head = ["user", "can log in", ...hasQuotas ? ["quota"] : [], "ACLs"];
   return alignedTable(head, rows, { right: [] });
 }
 
-/** Rights as `grant` takes them: `read,write topic logs*`. */
+/** Formats ACLs in the syntax of `grant`: `read,write topic logs*`. */
 function aclsByResource(rights: readonly AclBinding[]): string[] {
   const placeOf = ({ name, resource }: AclBinding) => `${resource} ${name}`.trimEnd();
   return [...Map.groupBy(rights, placeOf)].map(([place, same]) =>
@@ -117,7 +117,7 @@ function limitsOf(quota: Quota): string {
     outBytesPerSecond !== null && `out ${outBytesPerSecond} B/s`,
     connections !== null && counted(connections, "connection"),
     partitions !== null && counted(partitions, "partition"),
-    groupBytes !== null && `${groupBytes} B of groups`,
+    groupBytes !== null && `${groupBytes} B of group state`,
   ].filter((text) => text !== false);
   return limits.join(", ") || NOTHING;
 }
@@ -125,16 +125,16 @@ function limitsOf(quota: Quota): string {
 function addCommand(parts: ShellParts): Command {
   return withPassword(shellCommand(parts, {
     name: "add",
-    summary: "Add a user. It has no rights until you grant some.",
+    summary: "Add a user. A new user has no ACLs.",
     note: PASSWORD_NOTE,
     examples: ["users add alice", "users add billing --file billing.password"],
-  })).option("-y, --yes", "don't ask for confirmation")
+  })).option("-y, --yes", "don't prompt for confirmation")
     .action((name: string, flags: PasswordFlags & { yes?: boolean }) =>
       parts.withClient(async (client) => {
         const known = await listOf(client, "users");
         if (known.some((user) => user.name === name && user.canLogIn)) {
           throw new FailureError(
-            `There is a user ${name} already. To change the password: ${parts.prefix}users password ${name}`,
+            `User ${name} already exists. To change the password, run: ${parts.prefix}users password ${name}`,
           );
         }
         const isFirst = !known.some(({ canLogIn }) => canLogIn);
@@ -146,22 +146,22 @@ function addCommand(parts: ShellParts): Command {
         await client.http(`PUT ${pathOf(name)}`, { password }, { headers });
         const hasAcls = known.some((user) => user.name === name && user.rights.length > 0);
         const next = isFirst
-          ? `To make it an administrator: ${ownerGrant(parts)} ${name} alter cluster`
-          : `To grant some: ${parts.prefix}grant ${name} read,write topic <name>`;
+          ? `To make it a superuser, run: ${ownerGrant(parts)} ${name} alter cluster`
+          : `To grant access, run: ${parts.prefix}grant ${name} read,write topic <name>`;
         printOk(
           parts.output,
-          hasAcls ? "" : ` ${name} has no rights yet. ${next}`,
+          hasAcls ? "" : ` ${name} has no ACLs yet. ${next}`,
         );
       })
     );
 }
 
-/** Before there is an administrator, only the owner of a node's directory can grant something. */
+/** Returns the `grant` command with `--data-dir`. Until a superuser exists, only the owner token can grant ACLs. */
 function ownerGrant({ prefix }: ShellParts): string {
   return `${prefix === "" ? "" : `${prefix}--data-dir <path> `}grant`;
 }
 
-/** Once there is a user, clients without a login lose their access. @throws {FailureError} if nobody wants that. */
+/** Warns that the first user revokes the access of unauthenticated clients. @throws {FailureError} if declined. */
 async function warnOfFirstUser(
   client: WalrusClient,
   name: string,
@@ -175,20 +175,20 @@ async function warnOfFirstUser(
   const left = aclsByResource(known.find((user) => user.name === ANONYMOUS)?.rights ?? []);
   const grant = `${ownerGrant(parts)} ${ANONYMOUS}`;
   parts.warn(
-    `${name} will be the first user. From then on, clients that don't log in may do ` +
+    `${name} will be the first user. Unauthenticated clients will then ` +
       (left.length === 0
-        ? `nothing. To let them go on for now, first run: ${grant} read,write,create topic '*', ` +
+        ? `be denied all access. To keep their access for now, first run: ${grant} read,write,create topic '*', ` +
           `and ${grant} read group '*'`
-        : `only what ${ANONYMOUS} may: ${left.join("; ")}`),
+        : `be limited to the ACLs of ${ANONYMOUS}: ${left.join("; ")}`),
   );
   const question = `Add ${name} now?`;
-  await mustConfirm(parts, { question, refusal: "Nothing was done.", yes: isSure });
+  await mustConfirm(parts, { question, refusal: "Nothing was changed.", yes: isSure });
 }
 
 function removeCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "remove",
-    summary: "Remove a user with its rights, and log it out.",
+    summary: "Remove a user and its ACLs, and close its sessions.",
     examples: ["users remove alice", "users"],
   }).argument("<user>", "", userName)
     .action((name: string) =>
@@ -205,7 +205,7 @@ function removeCommand(parts: ShellParts): Command {
 function passwordCommand(parts: ShellParts): Command {
   return withPassword(shellCommand(parts, {
     name: "password",
-    summary: "Change a user's password, and log out who has the old one.",
+    summary: "Change a user's password, and close its sessions.",
     note: PASSWORD_NOTE,
     examples: ["users password alice", "users password billing --file billing.password"],
   })).action((name: string, flags: PasswordFlags) =>
@@ -225,23 +225,23 @@ function quotaCommand(parts: ShellParts): Command {
     flag === NO_LIMIT ? null : flag ?? before;
   return shellCommand(parts, {
     name: "quota",
-    summary: "Limit what a user may use.",
-    note: "Bytes per second and connections count at each node. Who sends or receives\n" +
-      "more is served more slowly. Without a limit for partitions and groups, a user\n" +
-      "gets a share of what is free in the cluster.\n" +
-      "Limits that you don't name stay.",
+    summary: "Set a user's quotas.",
+    note: "Byte rates and connections are limited per node. A user that exceeds a byte rate\n" +
+      "is throttled. Without a partition or group quota, a user gets a fair share of\n" +
+      "the cluster's free capacity.\n" +
+      "Quotas that you don't specify are unchanged. The value none removes a quota.",
     examples: ["users quota alice --in 10000000 --connections 100", "users quota alice --in none"],
   }).argument("<user>", "", userName)
-    .option("--in <bytes>", "bytes per second that it may send, and store as state, or none", limit)
-    .option("--out <bytes>", "bytes per second that it may receive, or none", limit)
-    .option("--connections <n>", "connections at the same time, or none", limit)
-    .option("--partitions <n>", "partitions of all topics that it creates, or none", limit)
-    .option("--group-bytes <bytes>", "memory for its groups and cursors, or none", limit)
+    .option("--in <bytes>", "inbound bytes per second, including state writes", limit)
+    .option("--out <bytes>", "outbound bytes per second", limit)
+    .option("--connections <n>", "concurrent connections", limit)
+    .option("--partitions <n>", "total partitions in topics that the user creates", limit)
+    .option("--group-bytes <bytes>", "memory for the user's groups and offsets", limit)
     .action((name: string, flags: QuotaFlags) =>
       parts.withClient(async (client) => {
         if (Object.keys(flags).length === 0) {
           throw new UsageError(
-            "Give at least one of --in, --out, --connections, --partitions and --group-bytes.",
+            "Specify at least one of --in, --out, --connections, --partitions and --group-bytes.",
           );
         }
         const { quota: before } = mustBeKnown(name, await listOf(client, "users"));
@@ -262,17 +262,17 @@ function aclsCommand(parts: ShellParts, name: "grant" | "revoke"): Command {
   const isGrant = name === "grant";
   return shellCommand(parts, {
     name,
-    summary: isGrant ? "Grant rights to a user." : "Take rights from a user.",
+    summary: isGrant ? "Add ACLs for a user." : "Remove ACLs from a user.",
     note: isGrant
       ? `Operations: ${OPERATIONS.join(", ")}.\n` +
-        "A name that ends with * stands for all that begin like this: write it in quotes.\n" +
-        "Who may alter the cluster is an administrator, and can do everything."
-      : "Only rights that were granted in the same words can be revoked: see users.",
+        "A name that ends with * is a prefix pattern. Quote it in the shell.\n" +
+        "A user with alter on the cluster is a superuser."
+      : "Specify an ACL exactly as it was granted. Run users to list the ACLs.",
     examples: [`${name} alice read,write topic 'logs*'`, `${name} carol alter cluster`],
   }).argument("<user>", "", userName)
     .argument(
-      "<rights...>",
-      "operations with commas, and then topic <name>, group <name>, transaction <id> or cluster",
+      "<acl...>",
+      "comma-separated operations, then topic <name>, group <name>, transaction <id> or cluster",
     )
     .action((user: string, words: string[]) => {
       const rights = mustBeAcls(words);
@@ -294,14 +294,14 @@ function aclsCommand(parts: ShellParts, name: "grant" | "revoke"): Command {
 function mustBeAcls(words: readonly string[]): AclBinding[] {
   if (words.length > ACL_WORDS_MAX) {
     throw new UsageError(
-      "Give one name. If you wrote *, the shell has replaced it by names of files: put it in quotes, like 'logs*'.",
+      "Expected one resource name. If the shell expanded *, quote the pattern, as in 'logs*'.",
     );
   }
   const [operations = "", what = "", name = ""] = words;
   const resource = oneOf(RESOURCES, what, "resource");
   if (resource === "cluster" ? name !== "" : name === "") {
     throw new UsageError(
-      resource === "cluster" ? "The cluster has no name." : `A ${resource} needs one name.`,
+      resource === "cluster" ? "The cluster resource takes no name." : `A ${resource} resource requires a name.`,
     );
   }
   return operations.split(",").map((word) => (
@@ -314,43 +314,43 @@ function oneOf<Word extends string>(known: readonly Word[], word: string, what: 
   if (found !== undefined) return found;
   const near = nearest(word, known);
   const hint = near === undefined ? "" : ` Did you mean ${near}?`;
-  throw new UsageError(`There is no ${what} ${word}: there are ${known.join(", ")}.${hint}`);
+  throw new UsageError(`Unknown ${what} ${word}: expected one of ${known.join(", ")}.${hint}`);
 }
 
-/** Rights can be granted before there is a user. More often it is a typing error. */
+/** Warns if the user doesn't exist. Granting ACLs in advance is allowed, but a typo is more likely. */
 function warnOfUnknown(
   name: string,
   { known, parts }: { known: readonly User[]; parts: ShellParts },
 ): void {
   if (name === ANONYMOUS || known.some((user) => user.name === name)) return;
-  parts.warn(`There is no user ${name} yet.${hintFor(name, known)}`);
+  parts.warn(`User ${name} doesn't exist yet.${hintFor(name, known)}`);
 }
 
-/** Whether it makes an administrator. */
+/** Returns whether the ACL makes its user a superuser. */
 function isForAll({ operation, resource }: AclBinding): boolean {
   return operation === "alter" && resource === "cluster";
 }
 
-/** The command is done all the same: there is a way back. @param left Users with the rights that they will have. */
+/** Warns if no superuser remains. The owner token can still create one. @param left The remaining users. */
 function warnOfLastAdministrator(left: readonly User[], { warn }: ShellParts): void {
   if (left.some(({ canLogIn, rights }) => canLogIn && rights.some(isForAll))) {
     return;
   }
   warn(
-    "No administrator is left. To make one, on a node's machine: " +
+    "No superuser remains. To create one, run on a node's host: " +
       "walrus cli --data-dir <path> grant <user> alter cluster",
   );
 }
 
-/** Revoking what isn't there would change nothing, and look as if it had. @throws {FailureError} */
+/** Rejects revoking an ACL that doesn't exist, which would otherwise appear to succeed. @throws {FailureError} */
 function mustHave(rights: readonly AclBinding[], user: User, parts: ShellParts): void {
   const textOf = (right: AclBinding) => aclsByResource([right])[0]!;
   const had = user.rights.map(textOf);
   const missing = rights.map(textOf).filter((text) => !had.includes(text));
   if (missing.length === 0) return;
   throw new FailureError(
-    `${user.name} has no right to ${missing.join(" or ")}, so nothing was revoked. ` +
-      `${parts.prefix}users lists its rights.`,
+    `${user.name} has no ACL for ${missing.join(" or ")}, so nothing was revoked. ` +
+      `Run ${parts.prefix}users to list its ACLs.`,
   );
 }
 
@@ -358,11 +358,11 @@ function pathOf(user: string): `/v1/users/${string}` {
   return `/v1/users/${encodeURIComponent(user)}`;
 }
 
-/** @throws {FailureError} that suggests a similar name. */
+/** Returns the named user. @throws {FailureError} with a suggestion if it doesn't exist. */
 function mustBeKnown(name: string, users: readonly User[]): User {
   const known = users.find((user) => user.name === name);
   if (known !== undefined) return known;
-  throw new FailureError(`There is no user ${name}.${hintFor(name, users)}`);
+  throw new FailureError(`Unknown user ${name}.${hintFor(name, users)}`);
 }
 
 function hintFor(name: string, users: readonly User[]): string {
@@ -371,14 +371,14 @@ function hintFor(name: string, users: readonly User[]): string {
 }
 
 const PASSWORD_NOTE =
-  "The password is asked for, or read from standard input if that is no terminal.";
+  "Prompts for the password, or reads it from standard input if that is redirected.";
 
 function withPassword(command: Command): Command {
   return command.argument("<user>", "", userName)
     .option("--file <path>", "read the password from the first line of a file");
 }
 
-/** @throws {FailureError} if it is empty, too long, or typed differently the second time. */
+/** Reads a new password. @throws {FailureError} if it is empty or too long, or the confirmation doesn't match. */
 async function newPassword(
   name: string,
   { file }: PasswordFlags,
@@ -386,12 +386,12 @@ async function newPassword(
 ): Promise<string> {
   if (file !== undefined) return await firstLineOf(await openFile(file), file);
   if (promptSecret !== null) {
-    const password = await promptSecret(`New password of ${name}: `);
-    if (password === "") throw new FailureError("The password is empty. Nothing was done.");
-    if (await promptSecret("The same again: ") === password) return password;
-    throw new FailureError("The passwords differ. Nothing was done.");
+    const password = await promptSecret(`New password for ${name}: `);
+    if (password === "") throw new FailureError("The password is empty. Nothing was changed.");
+    if (await promptSecret("Confirm password: ") === password) return password;
+    throw new FailureError("The passwords don't match. Nothing was changed.");
   }
-  if (standardInput === null) throw new UsageError("Give the password with --file <path>.");
+  if (standardInput === null) throw new UsageError("Specify the password with --file <path>.");
   return await firstLineOf(standardInput(), "standard input");
 }
 
@@ -413,13 +413,13 @@ async function firstLineOf(source: AsyncIterable<Uint8Array>, place: string): Pr
     }
   } catch (error) {
     throw new FailureError(
-      `${place} has no password in its first line: ${(error as Error).message}`,
+      `No password found in the first line of ${place}: ${(error as Error).message}`,
     );
   }
-  throw new FailureError(`${place} has no password in its first line.`);
+  throw new FailureError(`No password found in the first line of ${place}.`);
 }
 
-/** Parses the name of a user, or {@link ANONYMOUS}. */
+/** Parses a user name, or {@link ANONYMOUS}. */
 function userName(text: string): string {
   if (isUserName(text) || text === ANONYMOUS) return text;
   throw new InvalidArgumentError(`${USER_NAME_RULE[0]!.toUpperCase()}${USER_NAME_RULE.slice(1)}.`);

@@ -1,5 +1,5 @@
 /**
- * `watch`: shows the cluster, and updates the view.
+ * `watch`: shows a periodically refreshed view of the cluster.
  *
  * @module
  */
@@ -19,7 +19,7 @@ export interface WatchFlags {
   json?: boolean;
 }
 
-/** Switches to the terminal's alternate screen and hides its cursor; and back. */
+/** Escape sequences that enter and leave the alternate screen, and hide and show the cursor. */
 const ENTER_SCREEN = "\x1b[?1049h\x1b[?25l";
 const LEAVE_SCREEN = "\x1b[?25h\x1b[?1049l";
 const HOME = "\x1b[H";
@@ -27,9 +27,9 @@ const CLEAR_LINE = "\x1b[K";
 const CLEAR_BELOW = "\x1b[J";
 
 /**
- * Updates the view until `signal` aborts, or as often as the flags say. Returns the exit code.
+ * Refreshes the view until `signal` aborts or `--count` is reached. Returns the exit code.
  *
- * @throws {ClientError} if the first update fails. Later errors are only shown.
+ * @throws {ClientError} if the first update fails. Later errors are displayed, not thrown.
  */
 export async function watchCluster(
   client: WalrusClient,
@@ -65,7 +65,7 @@ export async function watchCluster(
 async function readCluster(client: WalrusClient, { json }: WatchFlags): Promise<ClusterSnapshot> {
   const [cluster, topics] = await Promise.all([
     client.http<Cluster>("GET /v1/cluster"),
-    // A screen shows only the first ones.
+    // The screen needs only the first page of topics.
     json
       ? listOf(client, "topics")
       : client.http<TopicPage>("GET /v1/topics").then(({ topics }) => topics),
@@ -88,8 +88,8 @@ function draw(
       : [clusterLine(change)];
     return output.out(lines.map((line) => `${line}\n`).join(""));
   }
-  // Leave the last line free: a full one would scroll the screen.
-  const hint = output.paint("dim", "Press q to end.");
+  // Leave the last line empty, because filling it would scroll the screen.
+  const hint = output.paint("dim", "Press q to quit.");
   const lines = clusterScreen(change, { ...size, rows: size.rows - 2, paint: output.paint });
   output.out(HOME + [...lines, "", hint].join(`${CLEAR_LINE}\r\n`) + CLEAR_LINE + CLEAR_BELOW);
 }

@@ -1,10 +1,10 @@
 /**
- * Splits a typed line into words.
+ * Splits an input line of the interactive shell into words.
  *
  * @module
  */
 
-/** The words of a line and whether each was quoted, or what is wrong with the line. */
+/** The words of a line and whether each was quoted, or a syntax error. */
 export type Words =
   | { ok: true; words: string[]; isQuoted: boolean[] }
   | { ok: false; problem: string };
@@ -12,8 +12,8 @@ export type Words =
 const ESCAPES: Record<string, string> = { n: "\n", r: "\r", t: "\t", "0": "\0" };
 
 /**
- * Splits at white space, except within `"…"` and `'…'`. Within `"…"`, the escapes `\n`, `\r`, `\t`, `\0`, `\"` and `\\`
- * work as in most languages. A word that begins with a JSON object or array keeps it as typed.
+ * Splits at whitespace, except within `"…"` and `'…'`. Double quotes support the escapes `\n`, `\r`, `\t`, `\0`, `\"`
+ * and `\\`. A JSON object or array at the start of a word is preserved verbatim.
  */
 export function splitWords(line: string): Words {
   const words: string[] = [];
@@ -24,7 +24,7 @@ export function splitWords(line: string): Words {
     if (at === line.length) return { ok: true, words, isQuoted };
     const word = readWord(line, at);
     if (word === null) {
-      return { ok: false, problem: `The quote at column ${at + 1} is not closed.` };
+      return { ok: false, problem: `Unterminated quote at column ${at + 1}.` };
     }
     words.push(word.text);
     isQuoted.push(line[at] === '"' || line[at] === "'");
@@ -49,7 +49,7 @@ function readWord(line: string, start: number): { text: string; end: number } | 
   return quote === null ? { text, end: at } : null;
 }
 
-/** The index after the bracket that closes the one at `start`. Returns `start` if there is no such pair. */
+/** Returns the index after the bracket that matches the one at `start`, or `start` if there is no such pair. */
 function endOfJson(line: string, start: number): number {
   if (line[start] !== "{" && line[start] !== "[") return start;
   let depth = 0;

@@ -1,5 +1,5 @@
 /**
- * The partition of a key, for producers and for nodes.
+ * The key partitioner, used by producers and nodes.
  *
  * @module
  */
@@ -11,14 +11,14 @@ const WORD_BYTES = 4;
 const POSITIVE = 0x7fffffff;
 
 /**
- * Returns the index of the partition for this key, as Kafka's producers choose it. So messages with the same key are in the same
- * partition, whichever client wrote them.
+ * Returns the partition for a key, using Kafka's default partitioner. Messages with the same key therefore go to the
+ * same partition, regardless of the client.
  */
 export function partitionOfKey(key: Uint8Array, partitions: number): number {
   return (murmur2(key) & POSITIVE) % partitions;
 }
 
-/** MurmurHash2 with 32 bits and the seed of Kafka's producers. Returns a signed number. */
+/** 32-bit MurmurHash2 with Kafka's seed. Returns a signed integer. */
 export function murmur2(bytes: Uint8Array): number {
   const { length } = bytes;
   let hash = SEED ^ length;

@@ -1,30 +1,30 @@
 /**
- * The rules for topic names, and a cache that turns a name's bytes into a string without decoding them each time.
+ * Topic name validation, and a cache that interns names so that their bytes aren't decoded for every request.
  *
  * @module
  */
 
-/** Length of the longest topic name. Each character is one byte. */
+/** Maximum length of a topic name. All allowed characters are ASCII. */
 export const TOPIC_NAME_BYTES_MAX = 255;
-/** For error messages. */
+/** The naming rule, for error messages. */
 export const TOPIC_NAME_RULE =
-  `a topic name is 1 to ${TOPIC_NAME_BYTES_MAX} of letters, digits, ".", "_" and "-"`;
+  `a topic name is 1 to ${TOPIC_NAME_BYTES_MAX} letters, digits, ".", "_" or "-"`;
 
 const TOPIC_NAME_PATTERN = new RegExp(`^[A-Za-z0-9._-]{1,${TOPIC_NAME_BYTES_MAX}}$`);
 
-/** Whether `text` is a valid topic name. */
+/** Returns whether `text` is a valid topic name. */
 export function isTopicName(text: string): boolean {
   return TOPIC_NAME_PATTERN.test(text);
 }
 
-/** Digits of the largest partition number. */
+/** Maximum number of digits in a partition number. */
 const PARTITION_DIGITS_MAX = 5;
 const PARTITION_PATTERN = new RegExp(`^(0|[1-9]\\d{0,${PARTITION_DIGITS_MAX - 1}})$`);
 const SLASH = 0x2f;
 const ZERO = 0x30;
 const NINE = 0x39;
 
-/** Splits `logs/3` into topic and partition, which is `null` for `logs`. Returns `null` if it is neither. */
+/** Splits `logs/3` into topic and partition. For `logs`, the partition is `null`. Returns `null` if it is invalid. */
 export function splitPartition(text: string): { topic: string; partition: number | null } | null {
   const slash = text.indexOf("/");
   const topic = slash < 0 ? text : text.slice(0, slash);
@@ -33,7 +33,7 @@ export function splitPartition(text: string): { topic: string; partition: number
   return { topic, partition: number === null ? null : Number(number) };
 }
 
-/** Returns the end of a partition's number, such as `/3`, that begins at `at`, or `at` if there is none. */
+/** Returns the end of a partition suffix such as `/3` that starts at `at`, or `at` if there is none. */
 export function partitionEnd(bytes: Uint8Array, at: number, end: number): number {
   if (at >= end || bytes[at] !== SLASH) return at;
   let numberEnd = at + 1;
@@ -44,18 +44,18 @@ export function partitionEnd(bytes: Uint8Array, at: number, end: number): number
   return isNumber ? numberEnd : at;
 }
 
-/** Whether the byte is allowed in a topic name. */
+/** Returns whether the byte is allowed in a topic name. */
 export function isTopicByte(byte: number): boolean {
   return (byte >= 0x61 && byte <= 0x7a) || (byte >= 0x2d && byte <= 0x39 && byte !== 0x2f) ||
     (byte >= 0x41 && byte <= 0x5a) || byte === 0x5f;
 }
 
-/** Number of names in the cache. When it is full, it is cleared. */
+/** Maximum number of cached names. The cache is cleared when it is full. */
 const INTERNED_NAMES_MAX = 16 * 1024;
 
 /**
- * Returns the same string for the same bytes. All connections share it, since each of them may use all topics. Mostly a
- * name is the last one again: then nothing is allocated or decoded.
+ * Interns topic names. All connections share one instance, because any of them may use any topic. Usually a name equals
+ * the previous one, and then nothing is allocated or decoded.
  */
 export class TopicNames {
   readonly #byHash = new Map<number, string>();
@@ -90,7 +90,7 @@ function equals(name: string, bytes: Uint8Array, start: number, end: number): bo
   return true;
 }
 
-/** FNV-1a. It is good for short names, and needs no state. With 30 bits, V8 keeps it as a small integer. */
+/** FNV-1a, which suits short names and needs no state. The result has 30 bits, so V8 stores it as a small integer. */
 function hashOf(bytes: Uint8Array, start: number, end: number): number {
   let hash = 0x811c9dc5;
   for (let i = start; i < end; i++) hash = Math.imul(hash ^ bytes[i]!, 0x01000193);

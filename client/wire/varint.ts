@@ -1,15 +1,15 @@
 /**
- * The signed numbers inside Kafka's records (layout: server/records/records.ts).
+ * The zigzag varints in Kafka records. See server/records/records.ts for the layout.
  *
  * @module
  */
 
-/** The length of a key, a value or a part of a header, with the number before it. */
+/** Returns the encoded size of a key, value or header field, including its length prefix. */
 export function fieldBytes(value: Uint8Array | null): number {
   return value === null ? 1 : signedBytes(value.length) + value.length;
 }
 
-/** Writes a signed number of a record, and returns where it ends. */
+/** Writes a zigzag varint, and returns the position after it. */
 export function putSigned(bytes: Uint8Array, at: number, value: number): number {
   let rest = unsignedOf(value);
   while (rest >= 128) {
@@ -20,7 +20,7 @@ export function putSigned(bytes: Uint8Array, at: number, value: number): number 
   return at;
 }
 
-/** The length of a signed number. */
+/** Returns the encoded size of a zigzag varint. */
 export function signedBytes(value: number): number {
   let bytes = 1;
   for (let rest = unsignedOf(value); rest >= 128; rest /= 128) bytes++;

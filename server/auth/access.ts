@@ -1,22 +1,22 @@
 /**
- * What a session knows of its client's user.
+ * Authentication types and constants that protocol sessions use.
  *
  * @module
  */
 
-/** Who gives the cluster's password. It has full access. No user can have such a name. */
+/** Principal of a client that presents the cluster password. It has full access. No user can have this name. */
 export const CLUSTER_OWNER = "@cluster";
-/** Who gives the token in the node's data directory. It has full access at this node. */
+/** Principal of a client that presents the owner token from the data directory. It has full access on this node. */
 export const LOCAL_OWNER = "@local";
 
-/** A login by SCRAM (RFC 5802) that is going on. */
+/** A SCRAM authentication exchange (RFC 5802) in progress. */
 export interface ScramExchange {
-  /** Whether the client is logged in. Then there is no further message. */
+  /** Whether the client is authenticated. No further message follows. */
   readonly isDone: boolean;
   /**
-   * Takes the client's next message, and returns the answer.
+   * Processes the client's next message and returns the response.
    *
-   * @throws {UnauthenticatedError | UnavailableError} as `Access.logIn()`. The exchange is over then.
+   * @throws {UnauthenticatedError | UnavailableError} as `Access.logIn()` does. An error ends the exchange.
    */
   next(message: Uint8Array): Promise<Uint8Array>;
 }

@@ -1,5 +1,5 @@
 /**
- * Knows who may be served by a node, for all of its connections, and checks passwords.
+ * Authenticates the clients of a node: verifies passwords and tokens, and maps them to callers.
  *
  * @module
  */
@@ -35,27 +35,27 @@ import { PasswordChecks } from "./password_checks.ts";
 import { unknownUserCredential } from "./scram.ts";
 import { SessionTokens } from "./session_tokens.ts";
 
-/** What it needs. */
+/** Dependencies of {@link AccessControl}. */
 export interface AccessControlParts {
-  /** Gets a line for each change that a client makes (audit_log.ts). */
+  /** Records each change that a client makes (audit_log.ts). */
   readonly auditLog?: AuditLog | undefined;
-  /** Called for each request: a node that starts or stops has another broker. */
+  /** Returns the current broker. Called for each request, because the broker is replaced at startup and shutdown. */
   readonly broker: () => Broker;
   readonly users: () => UserTable;
   /**
-   * Whether {@link users} are those of the cluster. ⛔ A node that has just started may know older ones, or none yet. A
-   * cluster with users would look open.
+   * Whether {@link users} is up to date. ⛔ A node that has just started may have a stale or empty user table, which
+   * would make a secured cluster look open.
    */
   readonly areUsersKnown: () => boolean;
-  /** Whether the cluster may have users, while {@link areUsersKnown} is false. `null`: this node can't say it. */
+  /** Whether the cluster may have users, while {@link areUsersKnown} is false. `null` if unknown. */
   readonly mayHaveUsers: () => boolean | null;
-  /** The cluster's passwords. */
+  /** The accepted cluster passwords. */
   readonly passwords: Passwords;
-  /** The token in this node's data directory, if there is one. */
+  /** The owner token in this node's data directory, if any. */
   readonly localToken?: string | undefined;
-  /** Whether the host is a proxy that may name its clients. */
+  /** Whether the host is a trusted proxy, whose `X-Forwarded-For` header is accepted. */
   readonly isProxy?: ((host: string) => boolean) | undefined;
-  /** Throttles the calls of users that store state. Default: none is throttled. */
+  /** Throttles calls that store state, per user. Default: no throttling. */
   readonly storageQuotas?: StorageQuotas | undefined;
   readonly wrong: LoginThrottle;
   readonly random: Random;
@@ -66,13 +66,13 @@ interface Owner {
   readonly passwords: Passwords;
 }
 
-/** One per node. */
+/** Owns the node's callers and verifies credentials. The client listener calls {@link open} for each connection. */
 export class AccessControl {
   readonly #parts: AccessControlParts;
   readonly #owners: readonly Owner[];
   readonly #tokens: SessionTokens;
   readonly #anonymous: AnonymousCaller;
-  /** Users that have logged in, by name. */
+  /** Authenticated users, by name. */
   readonly #callers: Map<string, UserCaller> = new Map();
   #checks: PasswordChecks | null = null;
 
@@ -95,14 +95,14 @@ export class AccessControl {
     });
   }
 
-  /** Whether everybody may do everything: there are neither users nor a password. */
+  /** Whether authentication is disabled because the cluster has no users and no password. All clients have full access. */
   get isOpen(): boolean {
     const { areUsersKnown, mayHaveUsers, passwords, users } = this.#parts;
     return !passwords.areNeeded && users().byName.size === 0 &&
       (mayHaveUsers() === false || areUsersKnown());
   }
 
-  /** Whether this node can't say if the cluster {@link isOpen}. */
+  /** Whether this node cannot determine yet if the cluster {@link isOpen}. */
   get #isUnsure(): boolean {
     const { areUsersKnown, mayHaveUsers, passwords, users } = this.#parts;
     return !passwords.areNeeded && users().byName.size === 0 && mayHaveUsers() === null &&
@@ -110,8 +110,10 @@ export class AccessControl {
   }
 
   /**
-   * Makes the access of a new client. `onLogIn`: called each time it has logged in. If it throws, it hasn't. `forwardedFor`:
-   * whom a proxy says that it asks for.
+   * Creates the `Access` of a new client.
+   *
+   * @param onLogIn Called after each successful authentication. If it throws, the authentication fails.
+   * @param forwardedFor Value of the `X-Forwarded-For` header.
    */
   open(
     { remote }: Pick<Connection, "remote">,
@@ -124,7 +126,7 @@ export class AccessControl {
         ? remote
         : forwardedClient(remote, { forwardedFor, isProxy }),
     };
-    // The client of a proxy that isn't trusted may be anywhere.
+    // The address of a client behind an untrusted proxy is unknown, so the client doesn't count as local.
     const isKnown = forwardedFor === null || client.remote !== remote;
     return new ClientAccess({
       ...this.#parts,
@@ -136,7 +138,7 @@ export class AccessControl {
     });
   }
 
-  /** Metadata of users has changed; `null`: anything may have. */
+  /** Invalidates cached ACLs and callers after a metadata change. `null` invalidates all of them. */
   usersChanged(change: Change | null): void {
     if (change !== null && change.kind !== "user") return;
     const isForAll = change === null || change.user === ANONYMOUS;
@@ -150,16 +152,16 @@ export class AccessControl {
     }
   }
 
-  /** Returns who has this secret: the cluster's password, or this node's token. */
+  /** Returns the caller for the cluster password or the owner token, or `null` if the secret is neither. */
   ownerWith(secret: Uint8Array): BrokerCaller | null {
-    // Without a password, everything is accepted.
+    // An empty set of passwords accepts any secret, so skip it.
     const matching = this.#owners.filter(({ passwords }) =>
       passwords.areNeeded && passwords.accepts(secret)
     );
     return matching[0]?.caller ?? null;
   }
 
-  /** See `Access.keyScope`. Owners have one before there are users, and it must not change then. */
+  /** See `Access.keyScope`. An owner's scope omits the secret: it must not change when the first user is created. */
   keyScopeOf(name: string): string {
     const { byName, secret } = this.#parts.users();
     return byName.has(name) ? `${name} ${secret.toHex()}` : name;
@@ -170,7 +172,7 @@ export class AccessControl {
     return this.#tokens.issue(name, login);
   }
 
-  /** Returns who has this token, if it is valid. @throws {UnavailableError} */
+  /** Returns the caller of a session token, or `null` if the token is invalid. @throws {UnavailableError} */
   async callerWithToken(token: string, nowMs: number): Promise<BrokerCaller | null> {
     const name = await this.#tokens.nameIn(token, nowMs);
     if (name === null) return null;
@@ -192,14 +194,14 @@ export class AccessControl {
     return this.#owners.find(({ caller }) => caller.name === name);
   }
 
-  /** Returns the user, if the password is right. @throws {UnavailableError} */
+  /** Returns the user's caller, or `null` if the password is incorrect. @throws {UnavailableError} */
   async userWith(
     name: string,
     password: Uint8Array,
     client: Pick<Connection, "remote">,
   ): Promise<BrokerCaller | null> {
     const user = this.findUser(name);
-    // For a user that doesn't exist, it takes as long.
+    // Check a dummy credential for an unknown user, so that timing doesn't reveal which users exist.
     const credential = user?.credentials[0] ?? this.#unknown(name, "SCRAM-SHA-256");
     const isRight = await this.#passwordChecks.check({
       credential,
@@ -209,13 +211,13 @@ export class AccessControl {
     return isRight && user !== undefined ? this.callerOf(user) : null;
   }
 
-  /** @throws {UnavailableError} if this node may not know all users yet. */
+  /** @throws {UnavailableError} if this node's user table may be stale. */
   findUser(name: string): UserInfo | undefined {
     if (this.#parts.areUsersKnown()) return this.#parts.users().byName.get(name);
-    throw new UnavailableError("this node doesn't know the users yet: use another one");
+    throw new UnavailableError("user metadata is not loaded yet: retry on another node");
   }
 
-  /** Returns a credential of the user, or one that looks like it and that no password fits. */
+  /** Returns the user's credential for the mechanism, or a dummy credential that matches no password. */
   credentialOf(
     user: UserInfo | undefined,
     name: string,
@@ -225,7 +227,7 @@ export class AccessControl {
       this.#unknown(name, mechanism);
   }
 
-  /** Made for the first password: only nodes with users need its random numbers. */
+  /** Created lazily, so that a node without users consumes no random numbers for it. */
   get #passwordChecks(): PasswordChecks {
     const { random } = this.#parts;
     return this.#checks ??= new PasswordChecks({ random });
@@ -235,7 +237,7 @@ export class AccessControl {
     return unknownUserCredential(name, { mechanism, secret: this.#parts.users().secret });
   }
 
-  /** Returns the caller for a user that has proved its password; `null` if that has changed meanwhile. */
+  /** Returns the caller for an authenticated user, or `null` if the password changed during authentication. */
   callerOf({ name, version }: UserInfo): BrokerCaller | null {
     if (this.findUser(name)?.version !== version) return null;
     const known = this.#callers.get(name);
@@ -252,14 +254,14 @@ function isOnThisMachine(client: Pick<Connection, "remote">): boolean {
   return host === "unix" || isLoopback(host.replace(/^\[(?:::ffff:)?(.*)\]$/, "$1"));
 }
 
-/** An address as proxies write it. Some add a port, and brackets. */
+/** An address in `X-Forwarded-For`. Some proxies add a port and brackets. */
 const ADDRESS = /^(?:\[([\da-f:.]+)\](?::\d+)?|([\d.]+)(?::\d+)?|([\da-f:.]+))$/i;
 
 /**
- * Returns the client's address. Each proxy appends to `X-Forwarded-For` who has asked it. ⛔ So only the last entries are true:
- * those that a known proxy has written. The client may have sent the others itself.
+ * Returns the client's address. Each proxy appends its peer's address to `X-Forwarded-For`.
+ * ⛔ Trust only the trailing entries that trusted proxies appended. The client can forge the others.
  *
- * @param remote Who has connected.
+ * @param remote Address of the connection's peer.
  */
 export function forwardedClient(
   remote: string,

@@ -192,7 +192,7 @@ Deno.test("A wrong password, an unknown user and a wrong proof get the same answ
 
 Deno.test("Who has the node's token doesn't wait for wrong passwords from the same host", async () => {
   const world = new World({ passwords: ["the cluster's password"] });
-  for (let i = 0; i < 10; i++) world.wrong.note({ remote: "127.0.0.1:1" }, "");
+  for (let i = 0; i < 10; i++) world.wrong.recordFailure({ remote: "127.0.0.1:1" }, "");
   // The clock stands still, so a login that waits doesn't end.
   const [owner, waiting] = [world.open(), world.open()];
   waiting.logInWith(bytes("the cluster's password"));

@@ -1,16 +1,16 @@
 /**
- * Records who logs in, who changes users, rights, topics, groups and nodes, and who has tried to, whatever the protocol.
+ * The audit log. It records logins and attempted changes to users, ACLs, topics, groups and nodes, for all protocols.
  *
  * | field | value |
  * | --- | --- |
- * | `message` | what was done: `create topic`, `grant` … |
- * | `node` | the node that was asked |
- * | `user` | who has asked; `anonymous`: nobody had logged in |
+ * | `message` | the action: `create topic`, `grant` … |
+ * | `node` | the node that received the request |
+ * | `user` | the principal; `anonymous` for an unauthenticated client |
  * | `client` | address and port |
- * | `what` | name of the topic, partition, user or node |
- * | `details` | what has changed of it |
- * | `result` | `done`, `not done`, or `unknown`: no other node has confirmed it |
- * | `reason` | why it was not done, as the client was told |
+ * | `resource` | name of the topic, partition, user or node |
+ * | `details` | the changed values |
+ * | `result` | `success`, `failure`, or `unknown` if no other node confirmed the change |
+ * | `reason` | the error message that the client received |
  *
  * @module
  */
@@ -35,25 +35,25 @@ import {
   USER_RULES,
 } from "./call_rules.ts";
 
-/** Changes of each user that are refused and still recorded, in {@link REFUSED_MS}. */
+/** Maximum number of failed actions that are recorded per user in {@link REFUSED_MS}. */
 export const REFUSED_MAX = 100;
 const REFUSED_MS = 60_000;
-/** Characters of each text in a refused change. The rest is left out. */
+/** Maximum length of each string in the record of a failed action, in characters. Longer strings are truncated. */
 export const REFUSED_CHARS_MAX = 1000;
 
-/** A user that logs in again and again from one host is recorded this often, milliseconds. */
+/** Minimum interval between two recorded logins of the same user from the same host, in milliseconds. */
 const SAME_LOGIN_MS = 3_600_000;
-/** Logins that are remembered for that, at most. */
+/** Maximum number of (user, host) pairs that are tracked for that interval. */
 const LOGINS_MAX = 10_000;
 
-/** Where changes are recorded. One per node. */
+/** Writes and rate-limits the node's audit records. `ClientAccess` and {@link auditedBroker} call it. */
 export class AuditLog {
   readonly #logger: Logger;
   readonly #clock: Clock;
-  /** Lately, by user. */
+  /** Number of failed actions in the current window, by user. */
   readonly #refused: Map<string, number> = new Map();
   #forgetMs = 0;
-  /** When the last line about it was written, by user and host. */
+  /** Time of the last recorded login, by user and host. */
   readonly #logins = new BoundedMap<string, number>(LOGINS_MAX);
 
   constructor(logger: Logger, clock: Clock) {
@@ -65,28 +65,28 @@ export class AuditLog {
     this.#logger.log("info", action, fields);
   }
 
-  /** Records that a client has logged in. HTTP clients do so for each connection. */
+  /** Records a successful login. Repeats are suppressed, because HTTP clients authenticate on each connection. */
   recordLogin(user: string, { remote: client }: Pick<Connection, "remote">): void {
     const key = `${user} ${hostOf({ remote: client })}`;
     const nowMs = this.#clock.nowMs();
     if (nowMs - (this.#logins.get(key) ?? -Infinity) < SAME_LOGIN_MS) return;
     this.#logins.renew(key, nowMs);
-    this.record("log in", { user, client, what: user, result: "done" });
+    this.record("log in", { user, client, resource: user, result: "success" });
   }
 
-  /** Records a wrong password. ⛔ Whoever gave it is nobody: otherwise each name would have room for lines of its own. */
+  /** Records a failed login. ⛔ Count it against `anonymous`. Otherwise each guessed name gets its own rate limit. */
   recordFailedLogin(name: string, { remote: client }: Pick<Connection, "remote">): void {
-    const reason = "wrong password, or no such user";
+    const reason = "invalid username or password";
     this.recordDenied("log in", {
       user: ANONYMOUS,
       client,
-      what: name,
-      result: "not done",
+      resource: name,
+      result: "failure",
       reason,
     });
   }
 
-  /** ⛔ Not all of them, and not whole: anybody who reaches the node could fill its disk, also without a login. */
+  /** Records a failed action. ⛔ Rate-limit and truncate it. Otherwise an unauthenticated client could fill the disk. */
   recordDenied(action: string, { user, ...fields }: LogFields & { user: string }): void {
     const nowMs = this.#clock.nowMs();
     if (nowMs >= this.#forgetMs) {
@@ -97,7 +97,7 @@ export class AuditLog {
     this.#refused.set(user, count);
     if (count <= REFUSED_MAX) this.record(action, { user, ...cut(fields) });
     if (count !== REFUSED_MAX) return;
-    this.record("further refused changes of this user are left out for a minute", { user });
+    this.record("too many failed actions; suppressing the user's failures for a minute", { user });
   }
 }
 
@@ -110,7 +110,7 @@ function cut(fields: LogFields): LogFields {
   );
 }
 
-/** Whose changes are recorded. */
+/** The client whose changes are recorded. */
 export interface AuditedClient {
   readonly log: AuditLog;
   readonly user: string;
@@ -118,7 +118,7 @@ export interface AuditedClient {
   readonly client: string;
 }
 
-/** Returns the broker for one client, which records its changes. `broker`: as `authorizedBroker()` returns it. */
+/** Wraps the result of `authorizedBroker()` so that the client's changes are written to the audit log. */
 export function auditedBroker(broker: Broker, client: AuditedClient): Broker {
   return {
     ...broker,
@@ -160,7 +160,7 @@ function audited(
   }]));
 }
 
-/** Records how the changes went. */
+/** Awaits a call and records its outcome for each change. */
 async function recorded(
   made: Promise<unknown>,
   changes: readonly AuditedChange[],
@@ -169,17 +169,17 @@ async function recorded(
   const record = (result: string, reason?: string) => {
     for (const { action, ...change } of changes) {
       const fields = { user, client, ...change, result, reason };
-      if (result === "not done") log.recordDenied(action, fields);
+      if (result === "failure") log.recordDenied(action, fields);
       else log.record(action, fields);
     }
   };
   try {
     const result = await made;
-    record("done");
+    record("success");
     return result;
   } catch (error) {
     const isUnknown = errorCodeOf(error) === "outcomeUnknown";
-    record(isUnknown ? "unknown" : "not done", wireMessage(error));
+    record(isUnknown ? "unknown" : "failure", wireMessage(error));
     throw error;
   }
 }

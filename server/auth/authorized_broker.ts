@@ -1,11 +1,11 @@
 /**
- * A broker with the rights of one caller. Each call is checked here, and only here: lists leave out what the caller may
- * not see, and other calls fail with `ForbiddenError`. `call_rules.ts` says what each call needs.
+ * Wraps the broker with the ACLs of one caller. All authorization happens here: lists omit resources that the caller
+ * is not authorized to describe, and other calls fail with `ForbiddenError`. `call_rules.ts` has each call's rule.
  *
- * Rights are asked for at each call, and again before it returns what it has waited for. So a change applies at once,
- * also to open connections.
+ * ACLs are checked on each call, and again before a call that waited returns its result. An ACL change therefore takes
+ * effect immediately, even on open connections.
  *
- * Calls that may store state also wait here for the caller's quota: see `call_costs.ts`.
+ * Calls that may store state are also throttled here by the caller's quota. See `call_costs.ts`.
  *
  * @module
  */
@@ -40,7 +40,7 @@ import {
 } from "./call_rules.ts";
 import { Authorizer, type Caller } from "./authorizer.ts";
 
-/** Returns the broker with the rights of `caller`. All connections of a user may share it. */
+/** Returns a broker that enforces the ACLs of `caller`. All connections of a user may share it. */
 export function authorizedBroker(broker: Broker, caller: Caller): Broker {
   const check = new Authorizer(broker, caller);
   const queues = guarded(broker.queues, { rules: QUEUE_RULES, costs: QUEUE_COSTS }, check);
@@ -70,9 +70,9 @@ export function authorizedBroker(broker: Broker, caller: Caller): Broker {
 
 type AnyCall = (...args: unknown[]) => unknown;
 
-/** Names the caller in each call about a queue. The partitions' leaders charge its quota for what the queue stores. */
+/** Adds the caller as `owner` to each queue call. Partition leaders charge the queue's writes to the owner's quota. */
 function chargedTo(owner: string, queues: QueueCalls): QueueCalls {
-  // Unchecked cast: each call is forwarded with the arguments that it got.
+  // Unchecked cast: each call is forwarded with the same argument types.
   const calls = Object.entries(queues as unknown as Record<string, AnyCall>).map(([name, call]) => [
     name,
     (...args: unknown[]) => {
@@ -84,7 +84,7 @@ function chargedTo(owner: string, queues: QueueCalls): QueueCalls {
   return Object.fromEntries(calls);
 }
 
-/** The calls with the caller's rights and quota. Rights are checked after the wait for the quota. */
+/** Wraps the calls with the caller's quota and ACLs. ACLs are checked after the throttle delay. */
 function guarded<Calls extends object>(
   calls: Calls,
   { costs, rules }: { costs: Costs<Calls>; rules: Rules<Calls> },

@@ -124,10 +124,10 @@ const QUEUE = { queue: "billing", topic: "logs" };
 /** The arguments of calls where two names don't fit. */
 const ARGUMENTS: Readonly<Record<string, unknown[]>> = {
   commitTransaction: [{ batches: [{ partition: "logs" }], group: null }],
-  showsCursor: [{ cursor: "billing", partition: { name: "logs" } }],
+  showsCursor: [{ groupId: "billing", partition: { name: "logs" } }],
   growth: [[{ partition: "logs", offset: 0 }], 1],
   "groups.commit": ["billing", {}, [{ partition: "secret" }, { partition: "logs" }]],
-  "groups.positionsOf": ["billing", ["logs"]],
+  "groups.fetchOffsets": ["billing", ["logs"]],
   deleteGroupOffsets: ["billing", ["logs"]],
   groupReports: [],
   reassignments: [["logs"]],
@@ -157,7 +157,7 @@ const ARGUMENTS: Readonly<Record<string, unknown[]>> = {
       .map((name) => [`queues.${name}`, [QUEUE]]),
   ),
 };
-const ANY_ARGUMENTS = ["logs", { topic: "logs", topics: ["logs"], cursor: "billing" }];
+const ANY_ARGUMENTS = ["logs", { topic: "logs", topics: ["logs"], groupId: "billing" }];
 
 const PARTS = [
   "groups",
@@ -287,8 +287,8 @@ Deno.test("authorizedBroker() shows in __consumer_offsets only groups and topics
   await broker.fetch("$offsets", spec);
   const shown = ["billing logs", "billing ", "billing secret", "secret logs", "secret "].filter(
     (names) => {
-      const [cursor, name] = names.split(" ") as [string, string];
-      return broker.showsCursor({ cursor, partition: { name, topicEpoch: 0 } });
+      const [groupId, name] = names.split(" ") as [string, string];
+      return broker.showsCursor({ groupId, partition: { name, topicEpoch: 0 } });
     },
   );
   assert.deepEqual(shown, ["billing logs", "billing "]);
@@ -392,10 +392,10 @@ Deno.test("authorizedBroker().register() needs the right to alter only for a cha
 });
 
 Deno.test("authorizedBroker() refuses positions of single topics, and finds the others", async () => {
-  const position = { offset: 7, note: null };
+  const position = { offset: 7, commitMetadata: null };
   const asked: unknown[] = [];
   const groups = {
-    positionsOf: (_: string, partitions: readonly string[]) => {
+    fetchOffsets: (_: string, partitions: readonly string[]) => {
       asked.push(partitions);
       return Promise.resolve(new Map(partitions.map((name) => [name, position])));
     },
@@ -405,7 +405,7 @@ Deno.test("authorizedBroker() refuses positions of single topics, and finds the 
   });
   const rights = [rightTo("read", "logs"), rightTo("read", "billing", "group")];
   const broker = authorizedBroker(inner, callerWith(rights));
-  const found = await broker.groups.positionsOf("billing", ["secret", "logs/1", "secret/1"]);
+  const found = await broker.groups.fetchOffsets("billing", ["secret", "logs/1", "secret/1"]);
   assert.deepEqual(asked, [["logs/1"]]);
   assert.equal(found.get("logs/1"), position);
   for (const name of ["secret", "secret/1"]) assert.ok(found.get(name) instanceof ForbiddenError);

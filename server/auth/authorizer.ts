@@ -1,5 +1,5 @@
 /**
- * Checks the rights of one caller.
+ * Checks the ACLs of one caller.
  *
  * @module
  */
@@ -15,30 +15,30 @@ import { INTERNAL_OFFSETS_TOPIC } from "../features/groups/offsets/mod.ts";
 import { topicOfPartition } from "../metadata/mod.ts";
 import type { StorageQuotas } from "../quotas/mod.ts";
 
-/** Who calls the broker, and what it may do at the moment. */
+/** A principal that calls the broker, with its current ACLs. */
 export interface Caller {
-  /** For error messages. */
+  /** Name of the principal, used in error messages. */
   readonly name: string;
-  /** The user whose granted rights it has; `null`: it has full access without any grant. */
+  /** The user whose ACLs apply. `null` if the caller has full access without ACLs. */
   readonly grantee: string | null;
-  /** Whether it must log in before it gets anything. */
+  /** Whether the caller must authenticate before any request is served. */
   readonly mustLogIn: boolean;
-  /** Whether it may change users and rights. */
+  /** Whether the caller is authorized to change users and ACLs. */
   readonly mayChangeUsers: boolean;
-  /** Whether it may describe a topic. Another function after each change of its rights. */
+  /** Whether the caller is authorized to describe a topic. The function is replaced whenever the ACLs change. */
   readonly canDescribeTopic: (topic: string) => boolean;
-  /** Throttles its calls that store state. Missing: it is no user, so it has no quota. */
+  /** Throttles the caller's calls that store state. Absent if the caller is not a user and so has no quota. */
   readonly storageQuotas?: Pick<StorageQuotas, "run"> | undefined;
-  /** `name`: that of the topic or one of its partitions, or of the group; "" for the cluster. */
+  /** Checks an ACL. `name` is a topic, partition, group or transactional id, or "" for the cluster. */
   may(operation: Operation, resource: Resource, name: string): boolean;
 }
 
-/** Asks the caller's rights anew each time: they may have changed. */
+/** Authorization checks for the rules in `call_rules.ts`. It caches nothing, because ACLs can change at any time. */
 export class Authorizer {
   readonly canDescribeTopic = (topic: string): boolean => this.may("describe", "topic", topic);
   readonly canDescribeGroup = (group: string): boolean => this.may("describe", "group", group);
 
-  /** @param broker Checks nothing. */
+  /** @param broker The underlying broker, without authorization. */
   constructor(readonly broker: Broker, readonly caller: Caller) {}
 
   may(operation: Operation, resource: Resource, name: string): boolean {
@@ -52,16 +52,18 @@ export class Authorizer {
     const { name: who } = this.caller;
     const what = resource === "cluster" ? "the cluster" : `${resource} ${nameOf(resource, name)}`;
     const pattern = resource === "cluster" ? "" : ` ${nameOf(resource, name)}`;
-    // Readers need this right first. Without the hint, they would have to ask for the next one, too.
-    const hint = operation === "describe" && resource !== "cluster" ? " (read includes it)" : "";
+    // Consumers fail on `describe` first. The hint saves them a second denial for `read`.
+    const hint = operation === "describe" && resource !== "cluster"
+      ? " (read implies describe)"
+      : "";
     throw new ForbiddenError(
       resource,
-      `${who} may not ${operation} ${what}: an administrator can allow it with ` +
+      `${who} is not authorized to ${operation} ${what}: a superuser can grant access with ` +
         `walrus cli grant ${who} ${operation} ${resource}${pattern}${hint}`,
     );
   }
 
-  /** For calls that need no right. Returns the broker. @throws {UnauthenticatedError} */
+  /** Returns the broker, for calls that require authentication but no ACL. @throws {UnauthenticatedError} */
   mustBeServed(): Broker {
     if (this.caller.mustLogIn) throw new UnauthenticatedError("password required: log in first");
     return this.broker;
@@ -74,12 +76,12 @@ export class Authorizer {
     this.must("alter", "cluster", "");
     throw new ForbiddenError(
       "cluster",
-      "the first user is made at a node itself, with its data directory: " +
+      "the first user must be created on a node's host, using its data directory: " +
         "walrus cli --data-dir <path> users add <name>",
     );
   }
 
-  /** Returns the error in place of throwing it; `null`: it is allowed. */
+  /** Like {@link must}, but returns the error. Returns `null` if the operation is authorized. */
   rejectionOf(operation: Operation, resource: Resource, name: string): Error | null {
     try {
       this.must(operation, resource, name);
@@ -90,7 +92,7 @@ export class Authorizer {
   }
 }
 
-/** The topic of cursors has the rights of the name under which Kafka's clients read it. */
+/** Maps the offsets topic to its Kafka name, which is the name that ACLs use. */
 function known(resource: Resource, name: string): string {
   return resource === "topic" && name === INTERNAL_OFFSETS_TOPIC ? KAFKA_OFFSETS_TOPIC : name;
 }

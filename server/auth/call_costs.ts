@@ -1,8 +1,8 @@
 /**
- * How each call of the broker counts toward its caller's quota for stored bytes (`quotas/storage_quotas.ts`).
+ * The cost of each broker call against the caller's storage quota (`quotas/storage_quotas.ts`).
  *
- * ⛔ A call without a line here is throttled and charged as {@link COMMAND}. So a new call can't store without a limit.
- * List it as {@link FREE} if it stores nothing, or only the messages that it has received.
+ * ⛔ An unlisted call is throttled and charged as {@link COMMAND}, so a new call cannot bypass the quota.
+ * List a call as {@link FREE} if it stores nothing, or only the messages in its request.
  *
  * @module
  */
@@ -22,32 +22,32 @@ import { PARTITIONS_MAX } from "../common/mod.ts";
 import type { OffsetToCommit } from "../features/groups/mod.ts";
 import { type CallCost, OVERDRAFT_MS } from "../quotas/mod.ts";
 
-/** How long a call may wait, milliseconds. The debt that other calls may cause is paid in half of it. */
+/** Maximum throttle delay of a call, in milliseconds. Half of it suffices to repay the overdraft of other calls. */
 const WAIT_MS_MAX = 2 * OVERDRAFT_MS;
-/** The same for calls to a coordinator. ⛔ A member's heartbeats wait behind them, and its session may be 6 s. */
+/** Maximum throttle delay of a coordinator call. ⛔ Heartbeats queue behind it, and a session timeout can be 6 s. */
 const COORDINATOR_WAIT_MS_MAX = 1000;
-/** What a new partition adds to a metadata command, bytes. */
+/** Size of one new partition in a metadata command, in bytes. */
 const PARTITION_BYTES = 100;
 /** Typical charge for a committed offset, in bytes. */
 const OFFSET_BYTES = 100;
 
-/** Never throttled. What such a call stores is still charged where it is appended. */
+/** Never throttled. Anything that the call stores is still charged when it is appended. */
 const FREE = null;
-/** The default: a call that may write a metadata command. */
+/** The default cost, for a call that may write a metadata command. */
 export const COMMAND: CallCost = { priority: "start", waitMsMax: WAIT_MS_MAX, bytes: 1024 };
-/** For calls whose writes are charged where they are appended. */
+/** Cost of a call that is throttled here, but whose writes are charged when they are appended. */
 const START: CallCost = { ...COMMAND, bytes: 0 };
 const FINISH: CallCost = { ...START, priority: "finish" };
 const COORDINATOR_START: CallCost = { ...START, waitMsMax: COORDINATOR_WAIT_MS_MAX };
 const COORDINATOR_FINISH: CallCost = { ...FINISH, waitMsMax: COORDINATOR_WAIT_MS_MAX };
 
-/** A line of the tables. A function gets the call's arguments, and the broker without checks. */
+/** An entry in a cost table. A function receives the call's arguments and the broker without authorization. */
 export type Cost<Args> = CallCost | null | ((args: Args, broker: Broker) => CallCost | null);
 
 type AsyncCall = (...args: never[]) => Promise<unknown>;
 type AnyCall = (...args: never[]) => unknown;
 
-/** A table for these calls. Those that return no promise can't wait: each needs a line, and must store nothing. */
+/** A cost table. Synchronous calls cannot be throttled, so each must be listed as free and must store nothing. */
 export type Costs<Calls> =
   & {
     readonly [Name in keyof Calls as Calls[Name] extends AsyncCall ? Name : never]?: Cost<
@@ -67,8 +67,8 @@ function free<const Name extends string>(...names: Name[]): Record<Name, typeof 
 }
 
 /**
- * ⛔ L3: the rest of a large commit is paced, but never refused. Otherwise the client would repeat all of it, and never
- * succeed. Each part renews the member's session.
+ * ⛔ L3: the continuation of a large commit is throttled but never rejected. Otherwise the client would retry the entire
+ * commit and never succeed. Each chunk renews the member's session.
  */
 function costOfCommit(offsets: readonly OffsetToCommit[]): CallCost {
   const cost = { ...COORDINATOR_START, expectedBytes: OFFSET_BYTES * offsets.length };
@@ -80,9 +80,9 @@ function costOfPartitions(count: number): CallCost {
   return { ...COMMAND, bytes: COMMAND.bytes + PARTITION_BYTES * partitions };
 }
 
-/** The calls of the broker itself. */
+/** Costs of the broker's top-level calls. */
 export const BROKER_COSTS: Costs<Broker> = {
-  // The connection counts the bytes of messages.
+  // Message bytes are charged by the connection.
   ...free("put", "maybePut", "openAppends", "newProducerId"),
   ...free(
     "fetch",
@@ -99,9 +99,9 @@ export const BROKER_COSTS: Costs<Broker> = {
   ...free("showsCursor", "storedBytes", "settingValues", "describeCluster", "notReadyReason"),
   ...free("nodes", "metrics", "raftReport", "status", "allStatuses", "overview", "nodeSettings"),
   ...free("groupReports", "describeGroup", "reassignments"),
-  // The shared cursor writes at most one short record for each message, and never moves back.
+  // The shared cursor writes at most one small record per message, and never moves backward.
   consume: FREE,
-  // Kafka's Metadata creates topics this way, and heartbeats may wait behind it.
+  // Kafka's Metadata request auto-creates topics with this call, and heartbeats may queue behind it.
   describeTopic: ([name, options], broker) =>
     options?.create && !broker.partitions.isKnown(name)
       ? { ...COMMAND, waitMsMax: COORDINATOR_WAIT_MS_MAX }
@@ -113,7 +113,7 @@ export const BROKER_COSTS: Costs<Broker> = {
   commitTransaction: START,
 };
 
-/** `broker.partitions`. */
+/** Costs of `broker.partitions`. */
 export const PARTITION_COSTS: Costs<PartitionChooser> = free(
   "allOf",
   "onlyOf",
@@ -122,9 +122,9 @@ export const PARTITION_COSTS: Costs<PartitionChooser> = free(
   "forKey",
 );
 
-/** `broker.groups`. ⛔ A member's heartbeat is never refused. The coordinator paces the writes that it causes. */
+/** Costs of `broker.groups`. ⛔ Never reject a heartbeat. The coordinator throttles the writes that heartbeats cause. */
 export const GROUP_COSTS: Costs<Groups> = {
-  ...free("coordinator", "list", "positionsOf", "mustBeMember"),
+  ...free("coordinator", "list", "fetchOffsets", "mustBeMember"),
   // A classic group writes its state when the last member leaves, and a share group writes nothing.
   ...free("heartbeat", "leave", "shareHeartbeat"),
   join: ([, { memberId }]) => memberId === "" ? COORDINATOR_START : COORDINATOR_FINISH,
@@ -133,7 +133,7 @@ export const GROUP_COSTS: Costs<Groups> = {
   commit: ([, , offsets]) => costOfCommit(offsets),
 };
 
-/** `broker.transactions`. */
+/** Costs of `broker.transactions`. */
 export const TRANSACTION_COSTS: Costs<Transactions> = {
   list: FREE,
   init: COORDINATOR_START,
@@ -142,7 +142,7 @@ export const TRANSACTION_COSTS: Costs<Transactions> = {
   end: COORDINATOR_FINISH,
 };
 
-/** `broker.transactionCalls`. */
+/** Costs of `broker.transactionCalls`. */
 export const TRANSACTION_QUERY_COSTS: Costs<TransactionQueries> = free(
   "list",
   "describe",
@@ -150,13 +150,13 @@ export const TRANSACTION_QUERY_COSTS: Costs<TransactionQueries> = free(
   "producers",
 );
 
-/** `broker.tables`. */
+/** Costs of `broker.tables`. */
 export const TABLE_COSTS: Costs<TableCalls> = free("newest", "changed", "page", "partitionsWith");
 
-/** `broker.imports`. */
+/** Costs of `broker.imports`. */
 export const IMPORT_COSTS: Costs<ImportCalls> = free("append");
 
-/** `broker.queues`. */
+/** Costs of `broker.queues`. */
 export const QUEUE_COSTS: Costs<QueueCalls> = {
   ...free(
     "newLeaseHolder",
@@ -169,9 +169,9 @@ export const QUEUE_COSTS: Costs<QueueCalls> = {
   ...free("list", "reports", "unfinished", "deadLetters"),
   take: START,
   acknowledge: FINISH,
-  // ⛔ L3: nobody repeats these, and their jobs would lose an attempt. Each undoes a take, which has waited.
+  // ⛔ L3: these are never retried, so a rejection would waste a delivery attempt. Each undoes a throttled `take`.
   ...free("giveBack", "releaseAll"),
 };
 
-/** `broker.users`. An administrator with a quota must be able to raise it. */
+/** Costs of `broker.users`. A throttled superuser must still be able to raise its own quota. */
 export const USER_COSTS: Costs<Users> = free("list", "put");

@@ -1,8 +1,7 @@
 /**
- * One line for each call of the broker: what its caller needs, and what the audit log says about it. A call without a
- * line doesn't compile.
+ * The authorization and audit rule of each broker call. A call without a rule is a compile error.
  *
- * What a call needs is as in Kafka. Without a right to describe a topic, nobody can find out whether it exists.
+ * The required ACLs match Kafka's. A caller without `describe` on a topic cannot find out whether the topic exists.
  *
  * @module
  */
@@ -31,7 +30,7 @@ import {
   type TransactionalWrite,
   UnknownTopicError,
 } from "../common/mod.ts";
-import { GROUP_ITSELF } from "../features/groups/offsets/mod.ts";
+import { GROUP_STATE } from "../features/groups/offsets/mod.ts";
 import { errorOf } from "../features/groups/mod.ts";
 import { setWriterTag } from "../records/mod.ts";
 import { topicOfPartition } from "../metadata/mod.ts";
@@ -47,38 +46,38 @@ import {
 } from "./visible_reports.ts";
 import { writerTagOf } from "./writer_tag.ts";
 
-/** What the audit log says about a call. */
+/** One change in the audit log. */
 export interface AuditedChange {
   readonly action: string;
-  readonly what: string;
+  readonly resource: string;
   readonly details?: string | undefined;
 }
 
-/** A line of the tables. */
+/** An entry in a rule table. */
 export type Rule<Args extends unknown[], Result, Call> =
   & {
-    /** What a call changes. Called before it is made, with the caller's broker. Nothing: it isn't recorded. */
+    /** Returns the changes to audit. Runs before the call, with the caller's broker. If absent, nothing is audited. */
     readonly audit?: (
       args: Args,
       broker: Broker,
     ) => readonly AuditedChange[] | Promise<readonly AuditedChange[]>;
   }
   & ({
-    /** Throws, or rejects, if the caller may not make the call. */
+    /** Throws or rejects if the caller is not authorized to make the call. */
     readonly needs: (check: Authorizer, args: Args) => unknown;
-    /** What the broker gets in place of the arguments. */
+    /** Rewrites the arguments before they reach the broker. */
     readonly passes?: (check: Authorizer, args: Args) => Args;
-    /** What the caller may see of the result. */
+    /** Filters the result by the caller's ACLs. */
     readonly shows?: (check: Authorizer, result: Result) => Result;
   } | {
-    /** For calls that don't return a promise, or have a rule of their own: makes the checked call. */
+    /** Builds the authorized call. Used for synchronous calls and for calls with custom logic. */
     readonly by: (check: Authorizer) => Call;
   });
 
 // deno-lint-ignore no-explicit-any -- a constraint that every function satisfies
 type AnyCall = (...args: any[]) => any;
 
-/** A table for these calls. */
+/** A rule table, with one rule for each method of `Calls`. */
 export type Rules<Calls> = {
   readonly [Name in keyof Calls as Calls[Name] extends AnyCall ? Name : never]: Calls[Name] extends
     (...args: infer Args) => infer Result ? Rule<Args, Awaited<Result>, Calls[Name]> : never;
@@ -90,11 +89,11 @@ const group = (operation: Operation) => (check: Authorizer, [name]: [string, ...
   check.must(operation, "group", name);
 const cluster = (operation: Operation) => (check: Authorizer) =>
   check.must(operation, "cluster", "");
-/** Nothing but a login, where clients must log in. */
+/** Requires authentication, if it is enabled, but no ACL. */
 const served = (check: Authorizer) => check.mustBeServed();
 const administrator = (check: Authorizer) => check.mustChangeUsers();
 
-/** Adds to an argument that the caller owns what the call creates: it is part of the caller's share. */
+/** Sets the caller as `owner` in argument `index`, so that created resources count toward the caller's fair share. */
 function owned(index: number) {
   return <Args extends unknown[]>({ caller: { name: owner } }: Authorizer, args: Args): Args => {
     const all = [...args];
@@ -103,11 +102,11 @@ function owned(index: number) {
   };
 }
 
-const audited = (action: string, what: string, details?: string): AuditedChange[] => [
-  { action, what, details },
+const audited = (action: string, resource: string, details?: string): AuditedChange[] => [
+  { action, resource, details },
 ];
 
-/** The calls of the broker itself. */
+/** Rules of the broker's top-level calls. */
 export const BROKER_RULES: Rules<Broker> = {
   put: {
     needs(check, [partition]) {
@@ -121,7 +120,7 @@ export const BROKER_RULES: Rules<Broker> = {
       check.may("write", "topic", partition) && check.broker.maybePut(partition, values, waiter),
   },
   openAppends: { by: openAppends },
-  // Its transactional id is the broker's own, so it needs no right on one.
+  // The broker chooses the transactional id, so no ACL on it is required.
   commitTransaction: {
     needs(check, [{ batches, group }]) {
       for (const { partition } of batches) check.must("write", "topic", partition);
@@ -167,21 +166,21 @@ export const BROKER_RULES: Rules<Broker> = {
   register: {
     async needs(check, [name, spec]) {
       if (!check.canDescribeTopic(name)) check.must("create", "topic", name);
-      // ⛔ Also for a caller who may only create: it would change the settings of a topic that it can't see.
+      // ⛔ Also check a caller that has only `create`. Otherwise it could alter a topic that it cannot describe.
       const known = await check.broker.describeTopic(name);
       if (known === null) check.must("create", "topic", name);
       else if (spec !== undefined && isChange(known, spec)) check.must("alter", "topic", name);
     },
-    // ⛔ Again at each change: another client may create or delete the topic after the check above.
+    // ⛔ Authorize again at each change, because another client may create or delete the topic after the check above.
     passes: (check, [name, spec]) => [name, spec, {
       owner: check.caller.name,
       authorize: (operation) => check.must(operation, "topic", name),
     }],
-    // Applications register their topics at each start. Most of these requests change nothing.
+    // Applications register their topics at each start. Skip the requests that change nothing.
     async audit([name, spec], broker) {
       const known = await broker.describeTopic(name).catch(() => null);
       if (known !== null && (spec === undefined || !isChange(known, spec))) return [];
-      return audited(known === null ? "create topic" : "change topic", name, specText(spec));
+      return audited(known === null ? "create topic" : "alter topic", name, specText(spec));
     },
   },
   createTopic: {
@@ -196,7 +195,7 @@ export const BROKER_RULES: Rules<Broker> = {
       const mayCreate = create && check.may("create", "topic", name);
       return [name, { create: mayCreate, owner: check.caller.name }];
     },
-    // Clients can create topics by asking for them.
+    // A metadata request can auto-create the topic.
     async audit([name, { create = false } = {}], broker) {
       if (!create || broker.partitions.isKnown(name)) return [];
       return await broker.describeTopic(name) === null ? audited("create topic", name) : [];
@@ -206,14 +205,14 @@ export const BROKER_RULES: Rules<Broker> = {
   addPartitions: {
     needs: topic("alter"),
     audit: ([name, partitions, options]) =>
-      options?.validateOnly ? [] : audited("change topic", name, textOf({ partitions })),
+      options?.validateOnly ? [] : audited("alter topic", name, textOf({ partitions })),
   },
   changeSettings: {
     needs: topic("alter"),
     audit: ([name, settings, options]) =>
-      options?.validateOnly ? [] : audited("change topic", name, textOf(settings)),
+      options?.validateOnly ? [] : audited("alter topic", name, textOf(settings)),
   },
-  // As in Kafka. It moves data between nodes, so the right to alter the topic is not enough.
+  // A reassignment moves data between nodes, so `alter` on the topic is not sufficient. Kafka has the same rule.
   reassign: {
     needs: cluster("alter"),
     audit: ([name, { assignments, replicationFactor }]) =>
@@ -262,8 +261,8 @@ export const BROKER_RULES: Rules<Broker> = {
   },
   showsCursor: {
     by: ({ broker, canDescribeGroup, canDescribeTopic }) => (key) =>
-      canDescribeGroup(key.cursor) &&
-      (key.partition.name === GROUP_ITSELF.name || canDescribeTopic(key.partition.name)) &&
+      canDescribeGroup(key.groupId) &&
+      (key.partition.name === GROUP_STATE.name || canDescribeTopic(key.partition.name)) &&
       broker.showsCursor(key),
   },
   storedBytes: {
@@ -283,16 +282,16 @@ export const BROKER_RULES: Rules<Broker> = {
     shows: (check, all) => all.map((status) => visibleStatus(check, status)),
   },
   overview: { needs: served, passes: ({ canDescribeTopic }) => [canDescribeTopic] },
-  // Tools ask for the defaults of topics, with the rights of an application.
+  // Tools read the topic defaults with an application's ACLs.
   nodeSettings: { needs: served },
   changeNodeSettings: {
     needs: cluster("alter"),
     audit: ([node, changes, options]) =>
-      options?.validateOnly ? [] : audited("change node", `${node || "all"}`, changesText(changes)),
+      options?.validateOnly ? [] : audited("alter node", `${node || "all"}`, changesText(changes)),
   },
   expectNodes: { needs: cluster("alter"), audit: ([count]) => audited("expect nodes", `${count}`) },
   rotateSecret: { needs: cluster("alter"), audit: () => audited("rotate secret", "nodes") },
-  moveBackup: { needs: cluster("alter"), audit: () => audited("move backup", "new folder") },
+  moveBackup: { needs: cluster("alter"), audit: () => audited("move backup", "new prefix") },
   removeNode: {
     needs: cluster("alter"),
     audit: ([id, { acceptLoss }]) =>
@@ -308,7 +307,8 @@ export const BROKER_RULES: Rules<Broker> = {
   resetGroup: {
     needs: (check, [group, { topic }]) => mustRead(check, group, [topic]),
     passes: owned(2),
-    audit: ([group, target]) => target.isDryRun ? [] : audited("move group", group, textOf(target)),
+    audit: ([group, target]) =>
+      target.isDryRun ? [] : audited("reset offsets", group, textOf(target)),
   },
   deleteGroup: { needs: group("delete"), audit: ([group]) => audited("delete group", group) },
   deleteGroupOffsets: {
@@ -322,16 +322,16 @@ export const BROKER_RULES: Rules<Broker> = {
   },
 };
 
-/** `broker.tables`. */
+/** Rules of `broker.tables`. */
 export const TABLE_RULES: Rules<TableCalls> = {
   newest: { needs: topic("read"), passes: owned(2) },
   changed: { needs: topic("read"), passes: owned(2) },
   page: { needs: topic("read"), passes: owned(1) },
-  // For deletions. The result only decides where tombstones go, and is not sent to the client.
+  // Used for deletes. The result only selects the partitions for tombstones and is not sent to the client.
   partitionsWith: { needs: topic("write"), passes: owned(2) },
 };
 
-/** `broker.imports`. The batches pass none of the checks and quotas that producers have. */
+/** Rules of `broker.imports`. Imported batches bypass the validation and quotas that apply to producers. */
 export const IMPORT_RULES: Rules<ImportCalls> = {
   begin: {
     needs: cluster("alter"),
@@ -342,12 +342,12 @@ export const IMPORT_RULES: Rules<ImportCalls> = {
   finish: { needs: cluster("alter") },
 };
 
-/** `broker.partitions`. */
+/** Rules of `broker.partitions`. */
 export const PARTITION_RULES: Rules<PartitionChooser> = {
   allOf: { needs: topic("describe") },
   onlyOf: { needs: topic("describe") },
   isKnown: { by: ({ broker }) => (name) => broker.partitions.isKnown(name) },
-  // It only chooses a partition. The append to it is checked.
+  // This call only chooses a partition. The append itself is authorized.
   forConnection: {
     by: ({ broker }) => (name, connection) => broker.partitions.forConnection(name, connection),
   },
@@ -360,9 +360,9 @@ export const PARTITION_RULES: Rules<PartitionChooser> = {
   },
 };
 
-/** `broker.groups`. What consumers do all the time isn't recorded. */
+/** Rules of `broker.groups`. Routine consumer requests are not audited. */
 export const GROUP_RULES: Rules<Groups> = {
-  // Members look for the coordinator first. It is the same for all groups.
+  // Members look up the coordinator first. All groups have the same coordinator.
   coordinator: { needs: served },
   join: {
     needs: group("read"),
@@ -377,7 +377,7 @@ export const GROUP_RULES: Rules<Groups> = {
       check.must("read", "group", groupId);
       for (const name of topics ?? []) check.must("describe", "topic", name);
     },
-    // ⛔ A pattern may match any name, and the answer says which topics there are.
+    // ⛔ Filter by ACL, because a pattern can match any topic and the response would reveal its name.
     passes: ({ caller: { name, canDescribeTopic: isVisible } }, [groupId, heartbeat]) => [
       groupId,
       { ...heartbeat, isVisible },
@@ -405,17 +405,17 @@ export const GROUP_RULES: Rules<Groups> = {
       );
     },
   },
-  positionsOf: {
+  fetchOffsets: {
     by: (check) => async (groupId, partitions) => {
       check.must("describe", "group", groupId);
       const { broker: { groups }, canDescribeTopic } = check;
-      const positions = await groups.positionsOf(
+      const positions = await groups.fetchOffsets(
         groupId,
         partitions?.filter(canDescribeTopic) ?? null,
       );
       const found = new Map([...positions].filter(([name]) => canDescribeTopic(name)));
       const refused = partitions?.filter((name) => !canDescribeTopic(name)) ?? [];
-      // One error for all: a request may name 100,000 partitions.
+      // Share one error, because a request can list 100,000 partitions.
       const refusal = refused.length > 0 && check.rejectionOf("describe", "topic", refused[0]!);
       if (refusal) { for (const name of refused) found.set(name, refusal); }
       return found;
@@ -423,7 +423,7 @@ export const GROUP_RULES: Rules<Groups> = {
   },
 };
 
-/** `broker.transactions`. */
+/** Rules of `broker.transactions`. */
 export const TRANSACTION_RULES: Rules<Transactions> = {
   init: { needs: (check, [id]) => mustProduceAs(check, id), passes: owned(1) },
   addPartitions: {
@@ -450,14 +450,14 @@ export const TRANSACTION_RULES: Rules<Transactions> = {
   list: { needs: served, shows: visibleTransactions },
 };
 
-/** `broker.transactionCalls`. */
+/** Rules of `broker.transactionCalls`. */
 export const TRANSACTION_QUERY_RULES: Rules<TransactionQueries> = {
   list: { needs: served, shows: visibleTransactions },
   describe: {
     needs: (check, [id]) => check.must("describe", "transaction", id),
     shows: (check, report) => report && (visibleTransactions(check, [report])[0] ?? null),
   },
-  // Who may write could as well start a producer with this id.
+  // `write` is sufficient, because the caller could also abort by starting a producer with this id.
   abort: {
     needs: (check, [id]) => check.must("write", "transaction", id),
     audit: ([id]) => audited("abort transaction", id),
@@ -474,13 +474,13 @@ export const TRANSACTION_QUERY_RULES: Rules<TransactionQueries> = {
   producers: { needs: topic("read") },
 };
 
-/** ⛔ Nobody produces under an id that the broker uses for another client: it would fence that one, and lose its result. */
+/** ⛔ Reserved ids belong to the broker. A producer with one would fence another client and erase its outcome. */
 function mustProduceAs(check: Authorizer, transactionalId: string): void {
   check.must("write", "transaction", transactionalId);
   if (!isReservedId(transactionalId)) return;
   throw new ForbiddenError(
     "transaction",
-    `no transactional id may begin with $: ${transactionalId}`,
+    `invalid transactional id ${transactionalId}: the prefix $ is reserved`,
   );
 }
 
@@ -489,7 +489,7 @@ const worker = (check: Authorizer, [{ queue, topic }]: [QueueName, ...unknown[]]
 const auditedQueue = (action: string, { queue, topic }: QueueName, details = "") =>
   audited(action, queue, `topic=${topic} ${details}`.trim());
 
-/** `broker.queues`. A queue has the rights of the group of its name, as in Kafka. */
+/** Rules of `broker.queues`. A queue uses the ACLs of the group with the same name, as Kafka's share groups do. */
 export const QUEUE_RULES: Rules<QueueCalls> = {
   take: {
     by: (check) => async (request) => {
@@ -499,7 +499,7 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
       const { queues } = check.broker, owned = { ...request, owner: check.caller.name };
       const taken = await queues.take(owned);
       try {
-        mustBeAllowed(); // it may have waited for long
+        mustBeAllowed(); // ACLs may have changed during the long poll
       } catch (error) {
         await queues.giveBack(owned, taken);
         throw error;
@@ -524,13 +524,13 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
   reset: {
     needs: worker,
     audit: ([place, offset]) =>
-      auditedQueue("move queue", place, `partition=${place.partition} offset=${offset}`),
+      auditedQueue("reset queue", place, `partition=${place.partition} offset=${offset}`),
   },
   redriveMessages: {
     needs: worker,
-    // ⛔ Whoever can write a letter could otherwise write to the topic.
+    // ⛔ Otherwise a caller that can write a dead letter could use a redrive to write to the source topic.
     passes: (check, [name]) => [name, { mayAppend: check.may("write", "topic", name.topic) }],
-    audit: ([name]) => auditedQueue("send dead letters back", name),
+    audit: ([name]) => auditedQueue("redrive dead letters", name),
   },
   redriveSingle: {
     needs: worker,
@@ -539,11 +539,11 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
       [name, { deadLetterOffset }],
     ) => [name, { deadLetterOffset, mayAppend: check.may("write", "topic", name.topic) }],
     audit: ([name, { deadLetterOffset }]) =>
-      auditedQueue("send dead letter back", name, `letter=${deadLetterOffset}`),
+      auditedQueue("redrive dead letter", name, `offset=${deadLetterOffset}`),
   },
   deadLetters: {
     needs: worker,
-    // ⛔ A letter outlives its message, so the right to read the source is not enough to see the copy.
+    // ⛔ A dead letter outlives the original message, so `read` on the source topic doesn't authorize the preview.
     shows: (check, page) =>
       check.may("read", "topic", page.topic)
         ? page
@@ -554,7 +554,7 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
     needs: worker,
     audit: ([name, { isDryRun, partition, to }]) =>
       isDryRun ? [] : auditedQueue(
-        "move queue",
+        "reset queue",
         name,
         `partition=${partition ?? "all"} to=${JSON.stringify(to)}`,
       ),
@@ -563,7 +563,7 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
   decide: {
     needs: worker,
     audit: ([place, offset, action]) =>
-      auditedQueue(`${action} job`, place, `partition=${place.partition} offset=${offset}`),
+      auditedQueue(`${action} message`, place, `partition=${place.partition} offset=${offset}`),
   },
   settings: {
     by: (check) => (name, options) => {
@@ -571,7 +571,7 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
       return check.broker.queues.settings(name, options);
     },
   },
-  // For a caller without the rights it says nothing: the take refuses that caller.
+  // Returns `null` for an unauthorized caller, whom `take` denies.
   rejectionOf: {
     by: (check) => (name, options) => {
       const { queues } = check.mustBeServed();
@@ -585,7 +585,7 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
   },
   explicitSettings: { needs: group("describe") },
   configure: {
-    // ⛔ The settings say where the messages of these topics are copied to, and when they are dropped.
+    // ⛔ These settings control where the topics' messages are copied and when they are dropped.
     async needs(check, [name, changes]) {
       check.must("alter", "group", name);
       const letters = changes[GROUP_SETTINGS.deadLetterTopic.name];
@@ -597,7 +597,7 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
       { caller },
       [name, changes],
     ) => [name, changes, { owner: caller.name, chooser: caller.grantee }],
-    audit: ([name, changes]) => audited("change queue", name, textOf(changes)),
+    audit: ([name, changes]) => audited("alter queue", name, textOf(changes)),
   },
   delete: {
     needs(check, [{ queue, topic }]) {
@@ -623,22 +623,22 @@ export const QUEUE_RULES: Rules<QueueCalls> = {
   },
 };
 
-/** `broker.users`. Only administrators see and change them. */
+/** Rules of `broker.users`. Only superusers can list and change users. */
 export const USER_RULES: Rules<Users> = {
   list: { needs: cluster("alter") },
   put: {
     needs: administrator,
     audit: ([name, change, options]) =>
-      audited(options?.mustBeNew ? "add user" : "change user", name, userText(change)),
+      audited(options?.mustBeNew ? "add user" : "alter user", name, userText(change)),
   },
   removeCredential: {
     needs: administrator,
-    audit: ([name, mechanism]) => audited("change user", name, `no ${mechanism}`),
+    audit: ([name, mechanism]) => audited("alter user", name, `removed ${mechanism}`),
   },
   remove: { needs: administrator, audit: ([name]) => audited("remove user", name) },
   alterAcls: {
     needs: administrator,
-    // One request may do both. Then both are recorded, with the same result.
+    // One request can both grant and revoke. Both are recorded with the same result.
     audit: ([name, { add = [], remove = [] }]) => [
       ...changedAcls("grant", name, add),
       ...changedAcls("revoke", name, remove),
@@ -647,8 +647,8 @@ export const USER_RULES: Rules<Users> = {
 };
 
 /**
- * Where the node's settings allow it, a text client's message creates the topic. ⛔ Not for a caller who has no right to
- * create it: then this rejects unless the topic exists. `null`: there is nothing to wait for.
+ * Rejects if the topic doesn't exist and the caller lacks `create`. Returns `null` if no lookup is needed.
+ * ⛔ Otherwise a text client's `PUT` could auto-create a topic without authorization.
  */
 function mustExist(check: Authorizer, name: string): Promise<void> | null {
   const { broker } = check;
@@ -688,7 +688,7 @@ function mustRead(check: Authorizer, group: string, topics: readonly string[]): 
   for (const topic of topics) check.must("read", "topic", topic);
 }
 
-/** Calls `use` with those items that aren't refused. Returns an error or `null` for each item. */
+/** Calls `use` with the authorized items only. Returns an error or `null` for each item. */
 async function someOf<Item>(
   items: readonly Item[],
   rejectionOf: (item: Item) => Error | null,
@@ -710,7 +710,7 @@ function changedAcls(action: string, user: string, rights: readonly AclBinding[]
   return audited(action, user, rights.map((right) => aclsText([right])).join(", "));
 }
 
-/** Says what is new, but no secret. */
+/** Describes a user change for the audit log, without secrets. */
 function userText({ credentials, password, quota }: UserChange): string {
   const limits = Object.entries(quota ?? {}).map(([name, value]) => `${name}=${value ?? "none"}`);
   const isPasswordNew = credentials !== undefined || password !== undefined;
@@ -725,7 +725,7 @@ function changesText(changes: Readonly<Record<string, string | null>>): string {
   return Object.entries(changes).map(([name, value]) => `${name}=${value ?? "default"}`).join(" ");
 }
 
-/** Settings as `name=value`, without those that keep their default. */
+/** Formats settings as `name=value`, omitting those that use the default. */
 function textOf(settings: object): string | undefined {
   const texts = Object.entries(settings).flatMap(([name, value]) => {
     if (value === null || value === undefined) return [];

@@ -1,5 +1,5 @@
 /**
- * Who can call the broker: a user, everybody who hasn't logged in, and the owners of the cluster.
+ * The principals that call the broker: users, the anonymous caller, and the cluster's owners.
  *
  * @module
  */
@@ -11,7 +11,7 @@ import { authorizedBroker } from "./authorized_broker.ts";
 import type { Caller } from "./authorizer.ts";
 import { UserAcls } from "./user_acls.ts";
 
-/** Includes all other rights. */
+/** The superuser ACL. It implies all other ACLs. */
 const ADMINISTRATION: Readonly<AclBinding> = {
   operation: "alter",
   resource: "cluster",
@@ -19,7 +19,7 @@ const ADMINISTRATION: Readonly<AclBinding> = {
   isPrefix: false,
 };
 
-/** A caller with its view of the broker, which all of its connections share. */
+/** A principal with its cached ACLs and its authorized broker. All of its connections share one instance. */
 export abstract class BrokerCaller implements Caller {
   abstract readonly name: string;
   abstract readonly mustLogIn: boolean;
@@ -32,15 +32,15 @@ export abstract class BrokerCaller implements Caller {
     return this.name;
   }
 
-  /** The rights that it was granted. */
+  /** Returns the ACLs granted to this caller. */
   protected abstract grants(): readonly AclBinding[];
 
-  /** The same, to be asked. */
+  /** The granted ACLs, indexed for lookup. */
   protected get granted(): UserAcls {
     return this.#granted ??= new UserAcls(this.grants());
   }
 
-  /** What it may do, for people to look at. */
+  /** The effective ACLs, for display. */
   get rights(): readonly AclBinding[] {
     return this.grants();
   }
@@ -54,13 +54,13 @@ export abstract class BrokerCaller implements Caller {
       !this.mustLogIn && this.may("describe", "topic", topic);
   }
 
-  /** Call it when rights have changed. */
+  /** Drops the cached ACLs. Must be called after an ACL change. */
   invalidateAcls(): void {
     this.#granted = null;
     this.#canDescribeTopic = null;
   }
 
-  /** The broker with this caller's rights. The same one, as long as the node has the same. */
+  /** Returns the broker wrapped with this caller's ACLs. The wrapper is cached until the broker is replaced. */
   view(broker: Broker): Broker {
     if (this.#last?.broker !== broker) {
       this.#last = { broker, authorized: authorizedBroker(broker, this) };
@@ -69,7 +69,7 @@ export abstract class BrokerCaller implements Caller {
   }
 }
 
-/** Who has given the cluster's password or the node's token: may do everything. */
+/** A caller that presented the cluster password or the owner token. It has full access. */
 export class OwnerCaller extends BrokerCaller {
   readonly mustLogIn = false;
   readonly mayChangeUsers = true;
@@ -87,7 +87,7 @@ export class OwnerCaller extends BrokerCaller {
   }
 }
 
-/** A user that has logged in with the password of this version. */
+/** An authenticated user. `version` identifies the password that the user authenticated with. */
 export class UserCaller extends BrokerCaller {
   readonly name: string;
   readonly version: number;
@@ -105,7 +105,7 @@ export class UserCaller extends BrokerCaller {
     this.#users = users;
   }
 
-  /** True when the user is gone, or has another password. */
+  /** True after the user is deleted or the password changes. */
   get mustLogIn(): boolean {
     return this.#users().byName.get(this.name)?.version !== this.version;
   }
@@ -123,29 +123,29 @@ function grantsOf({ rights }: UserTable, user: string): AclBinding[] {
   return [user, ANONYMOUS].flatMap((name) => rights.get(name) ?? []);
 }
 
-/** What was granted to a user or to `anonymous`, for work without a caller. Other names get no rights. */
+/** Returns the ACLs of a user or of `anonymous`, for background work that has no caller. Unknown names have none. */
 export function grantedAclsOf(users: UserTable, name: string): UserAcls {
   return new UserAcls(name === ANONYMOUS || users.byName.has(name) ? grantsOf(users, name) : []);
 }
 
-/** What {@link AnonymousCaller} needs. */
+/** Dependencies of {@link AnonymousCaller}. */
 export interface AnonymousCallerParts {
   readonly users: () => UserTable;
   readonly areUsersKnown: () => boolean;
-  /** Whether everybody may do everything, since there are neither users nor a password. */
+  /** Whether authentication is disabled because the cluster has no users and no password. */
   readonly isOpen: () => boolean;
-  /** Whether nobody knows that yet. */
+  /** Whether this node cannot determine {@link isOpen} yet. */
   readonly isUnsure: () => boolean;
 }
 
-/** Everybody who hasn't logged in. */
+/** The caller for all unauthenticated clients. */
 export class AnonymousCaller extends BrokerCaller {
   readonly name = ANONYMOUS;
   readonly #parts: AnonymousCallerParts;
-  /** Serves nobody, and says that this passes. */
+  /** A broker that fails every call with a retriable error. */
   readonly #away: Broker = new OwnerCaller(ANONYMOUS).view(
     unavailableBroker(
-      "this node doesn't know yet whether the cluster has users, and which: use another one",
+      "user metadata is not loaded yet: retry on another node",
     ),
   );
 
@@ -155,20 +155,20 @@ export class AnonymousCaller extends BrokerCaller {
   }
 
   /**
-   * ⛔ Not while this node is unsure: that passes, and clients of an open cluster would take it for final. Kafka's give their
-   * messages up.
+   * ⛔ False until the node can determine whether the cluster is open. Clients treat an authentication error as fatal,
+   * and Kafka producers would drop their messages because of a transient state.
    */
   get mustLogIn(): boolean {
     const { areUsersKnown, isOpen, isUnsure } = this.#parts;
     return !isOpen() && !isUnsure() && (!areUsersKnown() || this.granted.areNone);
   }
 
-  /** ⛔ While this node doesn't know the users, Kafka clients must look for another one: they take a refusal for final. */
+  /** ⛔ Fail with a retriable error until the users are loaded. Kafka clients treat an authorization error as fatal. */
   override view(broker: Broker): Broker {
     return this.#parts.isOpen() || this.#parts.areUsersKnown() ? super.view(broker) : this.#away;
   }
 
-  /** ⛔ Not in an open cluster: whoever came first could take it over. */
+  /** ⛔ False in an open cluster. Otherwise the first client to connect could take over the cluster. */
   get mayChangeUsers(): boolean {
     return !this.#parts.isOpen() && this.may("alter", "cluster", "");
   }

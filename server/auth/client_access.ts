@@ -1,5 +1,5 @@
 /**
- * Who one client is, and how it logs in.
+ * The authentication state of one client, and the supported login methods.
  *
  * @module
  */
@@ -23,25 +23,25 @@ import { ScramError, ScramServer } from "./scram.ts";
 
 const SPACE = 0x20;
 const AUTHENTICATION_DISABLED =
-  "this cluster has no users and no password, so everybody has full access: " +
-  "connect without a login, or create a user first";
+  "authentication is disabled because the cluster has no users and no password: " +
+  "connect without credentials, or create a user first";
 
-/** What it needs. */
+/** Dependencies of {@link ClientAccess}. */
 export interface ClientAccessParts
   extends Pick<AccessControlParts, "auditLog" | "broker" | "random" | "wrong"> {
-  /** Who the client is before it logs in. */
+  /** The caller before authentication. */
   readonly caller: BrokerCaller;
   readonly client: Pick<Connection, "remote">;
-  /** Whether the client is on the node's machine. */
+  /** Whether the client is on the node's host. */
   readonly isLocal: boolean;
   readonly control: AccessControl;
   readonly onLogIn: () => void;
 }
 
-/** What a session may ask. */
+/** The public interface of {@link ClientAccess}, which sessions use. */
 export type Access = Pick<ClientAccess, keyof ClientAccess>;
 
-/** One client connection's access; for HTTP, one request's. */
+/** Holds the principal of one connection (for HTTP, of one request). Sessions get their broker from it. */
 export class ClientAccess {
   readonly #parts: ClientAccessParts;
   #caller: BrokerCaller;
@@ -52,23 +52,23 @@ export class ClientAccess {
     this.#caller = parts.caller;
   }
 
-  /** Who the client acts for; `null`: nobody has logged in. It becomes `null` again if the user or password changes. */
+  /** The authenticated user, or `null`. It reverts to `null` if the user is deleted or the password changes. */
   get user(): string | null {
     return this.#caller === this.#parts.caller || this.mustLogIn ? null : this.#caller.name;
   }
 
-  /** What the client may do. `alter` on the cluster includes everything else. */
+  /** The client's effective ACLs. `alter` on the cluster implies all others. */
   get rights(): readonly AclBinding[] {
     return this.mustLogIn ? [] : this.#caller.rights;
   }
 
-  /** Whether the client may do this now. Only to tell it so: the broker checks each call itself. */
+  /** Whether the client is authorized for the operation. Informational only: the broker authorizes each call. */
   may(operation: Operation, resource: Resource, name: string): boolean {
     return !this.mustLogIn && this.#caller.may(operation, resource, name);
   }
 
   /**
-   * For a request that makes several calls: checks a right that a later one needs, before the first one changes anything.
+   * Checks an ACL in advance, so that a request with several calls is denied before its first call changes anything.
    *
    * @throws {ForbiddenError | UnauthenticatedError}
    */
@@ -77,22 +77,22 @@ export class ClientAccess {
   }
 
   /**
-   * A text that separates this user's idempotency keys from those of others. ⛔ It has a secret of the nodes: a Kafka
-   * client can choose its producer id, and would use up the one that another user's key is hashed to.
+   * The namespace of this user's idempotency keys. ⛔ It includes a cluster-wide secret. Otherwise a Kafka client, which
+   * can choose its producer id, could take the id that another user's key hashes to.
    */
   get keyScope(): string {
     return this.#parts.control.keyScopeOf(this.#caller.name);
   }
 
   /**
-   * Whether the client must log in before anything else is served. It can change while a connection is open: the
-   * listener closes those that are logged out.
+   * Whether the client must authenticate before other requests are served. This can become true on an open connection,
+   * which the listener then closes.
    */
   get mustLogIn(): boolean {
     return this.#caller.mustLogIn;
   }
 
-  /** The broker with this user's rights. Call it for each request: a node that starts or stops has another one. */
+  /** Returns the broker with this user's ACLs. Call it for each request: startup and shutdown replace the broker. */
   broker(): Broker {
     const { auditLog: log, broker, client } = this.#parts;
     const view = this.#caller.view(broker());
@@ -106,25 +106,25 @@ export class ClientAccess {
   }
 
   /**
-   * Checks a user's password; with an empty name the cluster's password, or this node's token. Failed attempts are
-   * counted, logged and slowed down.
+   * Verifies a user's password. With an empty name, verifies the cluster password or the owner token. Failed attempts
+   * are logged and throttled.
    *
    * @throws {UnauthenticatedError}
-   * @throws {UnavailableError} if the node doesn't know the users yet: other nodes may.
+   * @throws {UnavailableError} if this node has not loaded the users yet. Another node may succeed.
    */
   logIn(name: string, password: Uint8Array): Promise<void> {
     return this.#attempt(name, async () => await this.#callerWith(name, password));
   }
 
   /**
-   * The same for `AUTH` of the text protocol: the cluster's password, this node's token, or a user's name, a space and
-   * the password.
+   * Like {@link logIn}, for the text protocol's `AUTH`. The secret is the cluster password, the owner token, or a
+   * username and password separated by a space.
    */
   async logInWith(secret: Uint8Array): Promise<void> {
     const { auditLog, client, control } = this.#parts;
     const owner = this.#ifAllowed(control.ownerWith(secret));
-    // Nobody can guess a node's token. So an operator who has it needn't wait for programs on the same machine that guess,
-    // or have an old password.
+    // The owner token cannot be guessed, so it bypasses login throttling. Otherwise failed logins by other programs on
+    // the same host would delay the operator.
     if (owner?.name === LOCAL_OWNER) {
       this.#become(owner);
       return auditLog?.recordLogin(owner.name, client);
@@ -137,26 +137,26 @@ export class ClientAccess {
   }
 
   /**
-   * Returns a text with which this client can {@link resume} its login at any node, until `endMs` by the wall clock.
+   * Issues a session token that {@link resume} accepts on any node until `endMs` (wall-clock time).
    *
-   * @param password That of the login.
-   * @throws {UnauthenticatedError} if it has changed meanwhile.
+   * @param password The password that the client authenticated with.
+   * @throws {UnauthenticatedError} if the password has changed since.
    */
   issueToken(password: Uint8Array, endMs: number): Promise<string> {
     return this.#parts.control.issueToken(this.#caller.name, { endMs, password });
   }
 
   /**
-   * Logs in with such a text. If it isn't valid, the client stays who it was.
+   * Authenticates with a session token. An invalid token leaves the principal unchanged.
    *
-   * @throws {UnavailableError} as {@link logIn}.
+   * @throws {UnavailableError} as {@link logIn} does.
    */
   async resume(token: string, nowMs: number): Promise<void> {
     const caller = this.#ifAllowed(await this.#parts.control.callerWithToken(token, nowMs));
     if (caller !== null) this.#become(caller);
   }
 
-  /** Begins a login by SCRAM. */
+  /** Starts a SCRAM exchange. */
   startScram(mechanism: ScramMechanism): ScramExchange {
     const { control, random } = this.#parts;
     let user: UserInfo | undefined;
@@ -191,14 +191,14 @@ export class ClientAccess {
     return await control.userWith(name, password, client);
   }
 
-  /** ⛔ The owner token counts only on the node's machine: each copy or snapshot of the data directory has it, too. */
+  /** ⛔ Accept the owner token only from the node's host, because every copy of the data directory contains it. */
   #ifAllowed(caller: BrokerCaller | null): BrokerCaller | null {
     return caller?.name === LOCAL_OWNER && !this.#parts.isLocal ? null : caller;
   }
 
   /**
-   * Waits before the check: otherwise a fast answer would mean a right password, and who guesses needn't wait for slow
-   * ones.
+   * Runs one login attempt. The throttle delay precedes the check. Otherwise a fast response would reveal a correct
+   * password, and an attacker could skip the slow ones.
    */
   async #attempt(
     name: string,
@@ -207,19 +207,19 @@ export class ClientAccess {
     const { auditLog, client, control, wrong } = this.#parts;
     await wrong.delay(client, name);
     const caller = await unlessWrong(check);
-    // Whoever gives a password believes that it protects something. Redis and Kafka refuse it, too.
+    // A client that sends a password assumes that the cluster is secured, so reject it. Redis and Kafka do the same.
     if (caller === null && control.isOpen) throw new UnauthenticatedError(AUTHENTICATION_DISABLED);
     if (caller === null) {
-      wrong.note(client, name);
+      wrong.recordFailure(client, name);
       auditLog?.recordFailedLogin(name, client);
-      throw new UnauthenticatedError("wrong password, or no such user");
+      throw new UnauthenticatedError("invalid username or password");
     }
     wrong.recordLoginSuccess(client, name);
     this.#become(caller);
     auditLog?.recordLogin(caller.name, client);
   }
 
-  /** @throws what `onLogIn` throws. Then the client stays who it was. */
+  /** Switches the principal. If `onLogIn` throws, restores the previous principal and rethrows. */
   #become(caller: BrokerCaller): void {
     const before = this.#caller;
     this.#caller = caller;
@@ -232,7 +232,7 @@ export class ClientAccess {
   }
 }
 
-/** Answers before the client has proved anything. */
+/** Returns the server-first message. The client is not authenticated yet. */
 function firstResponse(server: ScramServer, message: Uint8Array): Uint8Array {
   try {
     return server.next(message);

@@ -1,7 +1,8 @@
 /**
- * Who a client is, and what it may do. `access_control.ts` decides both for a node; a session gets an `Access` for its
- * client, and decides nothing. Users and rights are in metadata. Uses metadata and the broker's interface; knows no
- * protocol of clients, only the logins that several of them have in common.
+ * Authentication, authorization and the audit log. Each session in `protocols/` gets an `Access` from
+ * `access_control.ts` and makes no access decisions itself. Users and ACLs are stored in metadata.
+ *
+ * Uses `metadata/`, `quotas/` and the `Broker` interface. It implements SASL PLAIN and SCRAM, but no client protocol.
  *
  * @module
  */

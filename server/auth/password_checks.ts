@@ -1,10 +1,10 @@
 /**
- * Checks users' passwords. Each check takes milliseconds of a processor on purpose, so that stolen keys are hard to
- * guess from. Many clients that connect at once must not stop the node with that:
+ * Verifies user passwords. Each check deliberately costs milliseconds of CPU, to slow down brute-force attacks on
+ * stolen credentials. Three measures keep a connection storm from overloading the node:
  *
- * - A password that was right is remembered, as a hash with a key that never leaves this process.
- * - Clients that give the same password at the same time share a check.
- * - Only a few checks run at once. Hosts take turns, so that one that guesses doesn't keep others waiting.
+ * - A correct password is cached as a keyed hash. The key never leaves this process.
+ * - Concurrent attempts with the same password share one check.
+ * - Concurrency is limited, and hosts are served round-robin, so that an attacking host doesn't delay the others.
  *
  * @module
  */
@@ -14,20 +14,20 @@ import { BoundedMap, UnavailableError } from "../common/mod.ts";
 import type { ScramCredential } from "../metadata/mod.ts";
 import { isPasswordOf, keyedHash } from "./scram.ts";
 
-/** Checks that run at the same time. */
+/** Maximum number of concurrent checks. */
 const AT_ONCE = 2;
 /**
- * Checks of one host that wait. They take a second or two together. If there are more, any of them is refused. ⛔ Otherwise a
- * host could keep the processor busy for hours after it has left. And if the last one were refused, a host that guesses would
- * keep out all users that have the same address.
+ * Maximum number of queued checks per host, about one or two seconds of work. Above it, a random check is rejected.
+ * ⛔ Without the limit, a host could keep the CPU busy for hours after it disconnects. If the newest check were rejected
+ * instead, an attacker could lock out all users behind the same address.
  */
 export const WAITING_MAX = 200;
-/** Right passwords that are remembered. */
+/** Maximum number of cached correct passwords. */
 const REMEMBERED_MAX = 10_000;
 
 const KEY_BYTES = 32;
 
-/** A check that waits. */
+/** A queued check. */
 interface Turn {
   readonly start: () => void;
   readonly refuse: (error: Error) => void;
@@ -37,18 +37,18 @@ interface Turn {
 export interface PasswordAttempt {
   readonly credential: ScramCredential;
   readonly password: Uint8Array;
-  /** Where the client is. */
+  /** The client's host or network. */
   readonly host: string;
 }
 
-/** One per node. */
+/** Owns the node's password cache and the queue of checks. `AccessControl` calls it. */
 export class PasswordChecks {
   readonly #key: Uint8Array;
   readonly #isPasswordOf: typeof isPasswordOf;
-  /** Hashes of right passwords with their stored keys. The one that was used last is the last. */
+  /** LRU cache of correct passwords, each hashed together with its stored key. */
   readonly #right = new BoundedMap<string, true>(REMEMBERED_MAX);
   readonly #running: Map<string, Promise<boolean>> = new Map();
-  /** Checks that wait for their turn, by host. */
+  /** Queued checks, by host. */
   readonly #waiting: Map<string, Turn[]> = new Map();
   readonly #random: Pick<Random, "below">;
   #runs = 0;
@@ -65,7 +65,7 @@ export class PasswordChecks {
     this.#isPasswordOf = check;
   }
 
-  /** Whether the password is right. @throws {UnavailableError} if the host wants too many checks at once. */
+  /** Returns whether the password is correct. @throws {UnavailableError} if the host has too many queued checks. */
   async check({ credential, host, password }: PasswordAttempt): Promise<boolean> {
     const hash = keyedHash(this.#key, credential.storedKey, password);
     if (this.#right.has(hash)) {
@@ -97,12 +97,12 @@ export class PasswordChecks {
       this.#waiting.set(host, ofHost);
       if (ofHost.length <= WAITING_MAX) return;
       const [unlucky] = ofHost.splice(this.#random.below(ofHost.length), 1);
-      const text = `too many clients log in from ${host} at once: try again`;
+      const text = `too many concurrent logins from ${host}: retry`;
       unlucky!.refuse(new UnavailableError(text));
     });
   }
 
-  /** Passes the place on, to the host that has waited longest. */
+  /** Gives the free slot to the host that has waited longest. Returns false if no check is queued. */
   #startNext(): boolean {
     const [next] = this.#waiting;
     if (next === undefined) return false;

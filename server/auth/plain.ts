@@ -1,18 +1,18 @@
 /**
- * SASL PLAIN (RFC 4616): the client sends its name and password as they are.
+ * SASL PLAIN (RFC 4616): the client sends its username and password in clear text.
  *
  * @module
  */
 
 const DECODER = new TextDecoder();
 
-/** What a client gives to log in. */
+/** The credentials in a PLAIN message. */
 export interface PlainLogin {
   readonly user: string;
   readonly password: Uint8Array;
 }
 
-/** Reads `[ACT FOR] NUL NAME NUL PASSWORD`; `null` if it is something else, or a user wants to act for another one. */
+/** Parses `[authzid] NUL authcid NUL passwd`. Returns `null` if it is malformed or `authzid` names another user. */
 export function parsePlain(message: Uint8Array): PlainLogin | null {
   const first = message.indexOf(0);
   const second = message.indexOf(0, first + 1);

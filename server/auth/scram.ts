@@ -1,13 +1,13 @@
 /**
- * SCRAM (RFC 5802, RFC 7677): a client proves that it knows a password, and the server never sees it. This is the
- * server's side. Nothing here waits or knows who the users are.
+ * The server side of SCRAM (RFC 5802, RFC 7677), in which a client proves that it knows a password without sending it.
+ * This module does no I/O and has no access to the user table.
  *
  * | message | from | content |
  * | --- | --- | --- |
  * | client-first | client | `n,,n=NAME,r=NONCE` |
- * | server-first | server | `r=NONCE,s=SALT,i=ITERATIONS`: the client's nonce with the server's behind it |
+ * | server-first | server | `r=NONCE,s=SALT,i=ITERATIONS`: the client's nonce followed by the server's |
  * | client-final | client | `c=biws,r=NONCE,p=PROOF` |
- * | server-final | server | `v=SIGNATURE`: the server has the user's keys |
+ * | server-final | server | `v=SIGNATURE`: proves that the server has the user's keys |
  *
  * Salt, proof and signature are in Base64.
  *
@@ -25,18 +25,18 @@ import {
 } from "../common/mod.ts";
 import type { ScramCredential } from "../metadata/mod.ts";
 
-/** What each mechanism computes with. */
+/** The hash function of each mechanism. */
 const HASHES = { "SCRAM-SHA-256": "sha256", "SCRAM-SHA-512": "sha512" } as const;
 const NONCE_LENGTH_MAX = 1024;
 const DECODER = new TextDecoder();
 const ENCODER = new TextEncoder();
 
-/** The client's message is no valid SCRAM, or its proof is wrong. */
+/** The client's SCRAM message is malformed, or its proof is invalid. */
 export class ScramError extends Error {
   override readonly name = "ScramError";
 }
 
-/** Computes the keys from a password that the client has salted itself, as Kafka's tools do. */
+/** Derives a credential from a salted password, which is what Kafka's admin tools send. */
 export function credentialOfSalted(
   saltedPassword: Uint8Array,
   { iterations, mechanism, salt }: Pick<ScramCredential, "iterations" | "mechanism" | "salt">,
@@ -50,7 +50,7 @@ export function credentialOfSalted(
   };
 }
 
-/** Whether the credential is that of this password. This takes milliseconds, but not on this thread. */
+/** Whether the password matches the credential. Takes milliseconds, off the main thread. */
 export async function isPasswordOf(
   credential: ScramCredential,
   password: Uint8Array,
@@ -59,7 +59,7 @@ export async function isPasswordOf(
   return isSame(storedKey, credential.storedKey);
 }
 
-/** Computes the key with which a client proves its password. This takes milliseconds, but not on this thread. */
+/** Derives the `ClientKey` from a password. Takes milliseconds, off the main thread. */
 export async function clientKeyOf(
   { iterations, mechanism, salt, storedKey }: ScramCredential,
   password: Uint8Array,
@@ -69,7 +69,7 @@ export async function clientKeyOf(
   return hmac(mechanism, salted, "Client Key");
 }
 
-/** What a client sends to prove its password, together with the signed text. It tells nobody the key. */
+/** Computes the `ClientProof` for the message `signed`. The proof doesn't reveal the key. */
 export function proofOf(
   { mechanism, storedKey }: ScramCredential,
   clientKey: Uint8Array,
@@ -78,7 +78,7 @@ export function proofOf(
   return hmac(mechanism, storedKey, signed).map((byte, i) => byte ^ clientKey[i]!);
 }
 
-/** Whether whoever made the proof knew the password, for this text. */
+/** Verifies a `ClientProof` for the message `signed`. */
 export function isProof(
   { mechanism, storedKey }: ScramCredential,
   proof: Uint8Array,
@@ -90,8 +90,8 @@ export function isProof(
 }
 
 /**
- * A credential for a user that doesn't exist, so that a client can't tell it from others. It is always the same for one
- * name and secret, and no password fits.
+ * Returns a dummy credential for an unknown user, so that a client cannot tell whether the user exists. It is
+ * deterministic for a name and secret, and matches no password.
  */
 export function unknownUserCredential(
   name: string,
@@ -107,21 +107,21 @@ export function unknownUserCredential(
   };
 }
 
-/** Hashes a password together with what it belongs to, quickly: for memory only. */
+/** Computes a fast keyed hash of a password and its owner. ⛔ Only for in-memory caches. */
 export function keyedHash(key: Uint8Array, owner: Uint8Array, password: Uint8Array): string {
   return createHmac("sha256", key).update(owner).update(password).digest("base64");
 }
 
-/** What a login needs. */
+/** Dependencies of {@link ScramServer}. */
 export interface ScramServerParts {
   readonly mechanism: ScramMechanism;
-  /** The server's part of the nonce: random, of printable ASCII without commas. */
+  /** The server's half of the nonce: random printable ASCII without commas. */
   readonly nonce: string;
-  /** Finds a user's credential. It returns {@link unknownUserCredential} if there is none. */
+  /** Returns a user's credential, or {@link unknownUserCredential} if there is none. */
   readonly find: (user: string) => ScramCredential;
 }
 
-/** The server's side of one login. Give {@link next} what the client sends, and send what it returns, until {@link isDone}. */
+/** The server side of one exchange. Pass each client message to {@link next} until {@link isDone}. */
 export class ScramServer {
   readonly #parts: ScramServerParts;
   #first: FirstMessages | null = null;
@@ -131,17 +131,17 @@ export class ScramServer {
     this.#parts = parts;
   }
 
-  /** The name that the client has given; `null` before its first message. Trust it only when {@link isDone}. */
+  /** The username that the client sent, or `null` before its first message. Unverified until {@link isDone}. */
   get user(): string | null {
     return this.#first?.user ?? null;
   }
 
-  /** Whether the client has proved that it knows the password. */
+  /** Whether the client's proof has been verified. */
   get isDone(): boolean {
     return this.#isDone;
   }
 
-  /** Takes the client's message, and returns the server's. @throws {ScramError} The exchange has failed then. */
+  /** Processes a client message and returns the server's. @throws {ScramError} if the exchange fails. */
   next(message: Uint8Array): Uint8Array {
     const text = DECODER.decode(message);
     return ENCODER.encode(this.#first === null ? this.#begin(text) : this.#end(text, this.#first));
@@ -159,55 +159,55 @@ export class ScramServer {
 
   #end(clientFinal: string, first: FirstMessages): string {
     const match = /^c=([^,]*),r=([^,]*)(?:,[^,]*)*,p=([^,]*)$/.exec(clientFinal);
-    if (this.#isDone || match === null) throw new ScramError("this is no final message of SCRAM");
+    if (this.#isDone || match === null) throw new ScramError("invalid SCRAM client-final message");
     const [, header, nonce, proof = ""] = match;
     if (header !== base64(ENCODER.encode(first.header))) {
       throw new ScramError("channel binding is not supported");
     }
-    // librdkafka before 2.6.1 puts the client's nonce in front once more.
+    // librdkafka before 2.6.1 prepends the client's nonce a second time.
     if (nonce !== first.nonce && nonce !== first.clientNonce + first.nonce) {
-      throw new ScramError("the nonce is not the one of this exchange");
+      throw new ScramError("SCRAM nonce mismatch");
     }
     const withoutProof = clientFinal.slice(0, clientFinal.lastIndexOf(",p="));
     const signed = `${first.signed},${withoutProof}`;
     const { mechanism, serverKey } = first.credential;
     if (!isProof(first.credential, Buffer.from(proof, "base64"), signed)) {
-      throw new ScramError("wrong password");
+      throw new ScramError("invalid password");
     }
     this.#isDone = true;
     return `v=${base64(hmac(mechanism, serverKey, signed))}`;
   }
 }
 
-/** What is remembered of an exchange's first two messages. */
+/** State from the first two messages of an exchange. */
 interface FirstMessages {
   readonly user: string;
   readonly credential: ScramCredential;
   readonly header: string;
   readonly clientNonce: string;
   readonly nonce: string;
-  /** The beginning of what both sides sign. */
+  /** The prefix of the `AuthMessage`, which both sides sign. */
   readonly signed: string;
 }
 
-/** The header says that there is no channel binding, and may name who to act for: only the user itself. */
+/** The GS2 header must specify no channel binding. An authorization id, if present, must equal the username. */
 const FIRST_MESSAGE = /^([ny],(?:a=([^,]*))?,)(n=([^,]*),r=([\x21-\x2b\x2d-\x7e]+)(?:,.*)?)$/s;
 
 function parseFirst(message: string) {
   const match = FIRST_MESSAGE.exec(message);
-  if (match === null) throw new ScramError("this is no first message of SCRAM");
+  if (match === null) throw new ScramError("invalid SCRAM client-first message");
   const [, header, actFor, bare, name, clientNonce] = match;
   const user = decodeName(name!);
   if (actFor && decodeName(actFor) !== user) {
-    throw new ScramError("a user can't act for another one");
+    throw new ScramError("the authorization id must match the username");
   }
   if (clientNonce!.length > NONCE_LENGTH_MAX) throw new ScramError("the nonce is too long");
   return { header: header!, bare: bare!, user, clientNonce: clientNonce! };
 }
 
-/** In a name, `,` is written as `=2C`, and `=` as `=3D`. */
+/** Decodes a username, in which `,` is escaped as `=2C` and `=` as `=3D`. */
 function decodeName(text: string): string {
-  if (/=(?!2C|3D)/.test(text)) throw new ScramError("the user's name is not encoded as in SCRAM");
+  if (/=(?!2C|3D)/.test(text)) throw new ScramError("invalid escape sequence in SCRAM username");
   return text.replaceAll("=2C", ",").replaceAll("=3D", "=");
 }
 

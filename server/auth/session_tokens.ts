@@ -1,13 +1,14 @@
 /**
- * Texts with which a client that has logged in can do so again, at any node. No node remembers them, so a load balancer may
- * send each request of a browser to another one.
+ * Session tokens, which let a logged-in client authenticate on any node. They are stateless, so a load balancer can
+ * send each browser request to a different node.
  *
- * A token is `END.NAME.PROOF`: when it ends, in seconds since 1970; who it is for; and what SCRAM's client sends to prove
- * its password (scram.ts), with end and name as the signed text. The last two are in Base64url. So
+ * A token is `EXPIRY.NAME.PROOF`: the expiry in Unix seconds, the username, and a SCRAM client proof (scram.ts) over
+ * the first two fields. Name and proof are in Base64url. As a result:
  *
- * - another password ends it everywhere, and so does the removal of the user;
- * - nobody can make one from what nodes store, for instance from a stolen backup;
- * - its holder can change neither end nor name, and can't try passwords on it: the signed text has a secret of the nodes.
+ * - Changing the password or deleting the user invalidates the token on all nodes.
+ * - A token cannot be forged from data that nodes store, such as a stolen backup.
+ * - The holder cannot change the expiry or the name. It also cannot brute-force the password offline, because the
+ *   signed message includes a cluster-wide secret.
  *
  * @module
  */
@@ -18,15 +19,15 @@ import { clientKeyOf, isProof, proofOf } from "./scram.ts";
 
 const BASE64_URL = { alphabet: "base64url", omitPadding: true } as const;
 const TOKEN = /^(\d{1,12})\.([\w-]{1,200})\.([\w-]{1,100})$/;
-/** What {@link SessionTokens} needs. */
+/** Dependencies of {@link SessionTokens}. */
 export interface SessionTokensParts {
-  /** The present credentials. None if there is nobody of that name. */
+  /** Returns the user's current credentials, or none if the user doesn't exist. */
   readonly credentialsOf: (name: string) => Promise<readonly ScramCredential[]>;
-  /** Known to the nodes only. */
+  /** Returns a secret that only the nodes have. */
   readonly secret: () => Uint8Array;
 }
 
-/** One per node. */
+/** Issues and verifies session tokens for `AccessControl`. */
 export class SessionTokens {
   readonly #parts: SessionTokensParts;
 
@@ -34,7 +35,7 @@ export class SessionTokens {
     this.#parts = parts;
   }
 
-  /** Makes a token. @throws {UnauthenticatedError} if this isn't the password. */
+  /** Issues a token. @throws {UnauthenticatedError} if the password doesn't match. */
   async issue(
     name: string,
     { endMs, password }: { endMs: number; password: Uint8Array },
@@ -50,7 +51,7 @@ export class SessionTokens {
     throw new UnauthenticatedError("the password has changed: log in again");
   }
 
-  /** Returns who the token is for; `null` if it isn't valid. */
+  /** Returns the token's username, or `null` if the token is invalid or expired. */
   async nameIn(token: string, nowMs: number): Promise<string | null> {
     const [, end, encodedName, encodedProof] = TOKEN.exec(token) ?? [];
     if (encodedProof === undefined || Number(end) * 1000 <= nowMs) return null;
@@ -61,13 +62,13 @@ export class SessionTokens {
     return credentials.some((credential) => isProof(credential, proof, signed)) ? name : null;
   }
 
-  /** SCRAM signs texts that begin with `n=`, so that no proof serves for both. */
+  /** Returns the message to sign. SCRAM's messages start with `n=`, so a proof is never valid for both uses. */
   #signed(place: string): string {
     return `session ${place} ${this.#parts.secret().toBase64()}`;
   }
 }
 
-/** Returns nothing for what isn't Base64url: nobody has such a name or proof. */
+/** Decodes Base64url. Malformed input yields an empty array, which matches no name or proof. */
 function bytesOf(text: string): Uint8Array {
   try {
     return Uint8Array.fromBase64(text, BASE64_URL);

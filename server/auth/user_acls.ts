@@ -1,6 +1,6 @@
 /**
- * Answers whether a user may do something. The first question about a topic or group looks at all rights; later ones
- * cost one lookup.
+ * Evaluates a user's ACLs. The first check of a topic or group matches it against all patterns. The result is cached,
+ * so later checks cost one lookup.
  *
  * @module
  */
@@ -8,22 +8,22 @@
 import type { AclBinding, Operation, Resource } from "../common/mod.ts";
 import { OPERATIONS, topicOfPartition } from "../metadata/mod.ts";
 
-/** Answers that are remembered for each kind of resource. */
+/** Maximum number of cached results per resource type. */
 const REMEMBERED_MAX = 10_000;
-/** Longer names aren't remembered: no topic has one, and Kafka's protocol would let a client fill the memory with them. */
+/** Maximum length of a cached name. No topic name is longer, and a Kafka client could fill memory with longer ones. */
 const REMEMBERED_CHARS_MAX = 300;
-/** Whoever may do one of these may see what it is about, too. As in Kafka. */
+/** Operations that imply `describe`, as in Kafka. */
 const INCLUDE_DESCRIBE: readonly Operation[] = ["read", "write", "delete", "alter"];
 const EVERYTHING = 2 ** OPERATIONS.length - 1;
 
-/** Operations as bits of a number. */
+/** A bit set of operations. */
 type Mask = number;
 
 function bitOf(operation: Operation): Mask {
   return 1 << OPERATIONS.indexOf(operation);
 }
 
-/** What one user may do. It never changes: other rights are another object. */
+/** The indexed ACLs of one user. Immutable: an ACL change creates a new instance. */
 export class UserAcls {
   readonly #cluster: Mask;
   readonly #topics: NamePatterns;
@@ -32,7 +32,8 @@ export class UserAcls {
 
   constructor(rights: readonly AclBinding[]) {
     const of = (resource: Resource) => rights.filter((right) => right.resource === resource);
-    // ⛔ `write` is there because Kafka's tools grant it (protocols/kafka/apis/acls.ts). It allows nothing, not even to describe.
+    // ⛔ `write` on the cluster permits nothing, not even `describe`. It is stored only because Kafka's tools grant it
+    // (protocols/kafka/apis/acls.ts).
     const ofCluster = of("cluster").filter(({ operation }) => operation !== "write");
     this.#cluster = new NamePatterns(ofCluster).maskOf("");
     this.#topics = new NamePatterns(of("topic"), topicOfPartition);
@@ -40,19 +41,19 @@ export class UserAcls {
     this.#transactions = new NamePatterns(of("transaction"));
   }
 
-  /** Whether there are none. */
+  /** Whether the user has no ACLs. */
   get areNone(): boolean {
     return this.#cluster === 0 && this.#topics.isEmpty && this.#groups.isEmpty &&
       this.#transactions.isEmpty;
   }
 
-  /** `name`: that of the topic or one of its partitions, or of the group; "" for the cluster. */
+  /** Checks an ACL. `name` is a topic, partition, group or transactional id, or "" for the cluster. */
   may(operation: Operation, resource: Resource, name: string): boolean {
     return (this.#maskOf(resource, name) & bitOf(operation)) !== 0;
   }
 
   #maskOf(resource: Resource, name: string): Mask {
-    // An administrator could grant himself all rights.
+    // A superuser could grant itself any ACL.
     if ((this.#cluster & bitOf("alter")) !== 0) return EVERYTHING;
     if (resource === "cluster") return this.#cluster;
     if (resource === "group") return this.#groups.maskOf(name);
@@ -61,16 +62,16 @@ export class UserAcls {
   }
 }
 
-/** Names and prefixes, with what may be done to them. */
+/** Literal and prefixed resource patterns, with the operations that each allows. */
 class NamePatterns {
   readonly #names: Map<string, Mask> = new Map();
   readonly #prefixes: Map<string, Mask> = new Map();
-  /** So many different lengths have the prefixes: a name is cut to each of them, however many rights there are. */
+  /** The distinct prefix lengths. A check costs one lookup per length, regardless of the number of ACLs. */
   readonly #lengths: readonly number[];
   readonly #remembered: Map<string, Mask> = new Map();
   readonly #nameOf: (asked: string) => string;
 
-  /** @param nameOf The name that rights are for. */
+  /** @param nameOf Maps a requested name to the name that ACLs use. */
   constructor(rights: readonly AclBinding[], nameOf: (asked: string) => string = (name) => name) {
     this.#nameOf = nameOf;
     for (const { isPrefix, name, operation } of rights) {

@@ -1,7 +1,7 @@
 /**
- * Filters reports by what their caller may describe. `call_rules.ts` applies these to the results of calls.
+ * Filters reports by the caller's `describe` ACLs. `call_rules.ts` applies these filters to call results.
  *
- * ⛔ A total is computed again from the rows that stay. Otherwise it reveals the hidden ones.
+ * ⛔ Recompute totals from the remaining rows. Otherwise they leak information about the omitted rows.
  *
  * @module
  */
@@ -12,7 +12,7 @@ import { type NodeStatus, totalLagOf } from "../reports/mod.ts";
 import type { TransactionReport } from "../features/transactions/mod.ts";
 import type { Authorizer } from "./authorizer.ts";
 
-/** Leaves out the groups and topics that the caller may not see. */
+/** Omits the groups and topics that the caller cannot describe. */
 export function visibleGroups(
   { canDescribeGroup, canDescribeTopic }: Authorizer,
   reports: readonly GroupReport[],
@@ -23,7 +23,7 @@ export function visibleGroups(
   });
 }
 
-/** Leaves out the ids, partitions and groups that the caller may not see. */
+/** Omits the transactional ids, partitions and groups that the caller cannot describe. */
 export function visibleTransactions(
   check: Authorizer,
   reports: readonly TransactionReport[],
@@ -38,18 +38,18 @@ export function visibleTransactions(
     }));
 }
 
-/** Leaves out the samples whose labels name a topic, group or queue that the caller may not see. */
+/** Omits the samples whose labels name a topic, group or queue that the caller cannot describe. */
 export function visibleMetrics(check: Authorizer, tables: readonly MetricTable[]): MetricTable[] {
   return tables.map((table) => ({ ...table, rows: table.rows.filter((row) => sees(check, row)) }));
 }
 
-/** Leaves out the names of topics, groups and queues that the caller may not see. */
+/** Omits the names of topics, groups and queues that the caller cannot describe. */
 export function visibleStatus(check: Authorizer, status: NodeStatus): NodeStatus {
   const { compaction: { keyless, waiting }, jobs, limits, openTransactions, queues } = status;
   const seesPartition = ({ partition }: { partition: string }) => check.canDescribeTopic(partition);
   return {
     ...status,
-    // The error of a job may name any topic or group. Only the pattern for all names matches "*".
+    // A background job's error can name any topic or group. Only a wildcard ACL matches "*".
     jobs: sees(check, { topic: "*", group: "*" }) ? jobs : jobs.map(withoutErrors),
     limits: limits.map((limit) => sees(check, limit.by ?? {}) ? limit : { ...limit, by: {} }),
     compaction: { waiting: waiting.filter(seesPartition), keyless: keyless.filter(seesPartition) },
@@ -68,7 +68,7 @@ function sees(
 }
 
 function withoutErrors(job: BackgroundJobReport): BackgroundJobReport {
-  const hidden = "the node's log has the error (it may name topics or groups)";
+  const hidden = "redacted because it may name topics or groups: see the node's log";
   return {
     ...job,
     lastError: job.lastError && hidden,
@@ -76,7 +76,7 @@ function withoutErrors(job: BackgroundJobReport): BackgroundJobReport {
   };
 }
 
-/** Leaves out the ids, partitions and groups that the caller may not see. One that hangs has only its partitions. */
+/** Omits the ids, partitions and groups that the caller cannot describe. A hanging transaction has only partitions. */
 export function visibleOpenTransactions(
   check: Authorizer,
   report: TransactionsReport,

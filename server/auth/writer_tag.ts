@@ -1,5 +1,5 @@
 /**
- * Names a user in four bytes, for the shares of a partition's producers (`setWriterTag()`).
+ * A four-byte user tag, used to compute each user's fair share of a partition's producer state (`setWriterTag()`).
  *
  * @module
  */
@@ -10,7 +10,7 @@ import { ANONYMOUS } from "../metadata/mod.ts";
 
 const ENCODER = new TextEncoder();
 
-/** Returns the user's tag. Two users with the same tag have one share. */
+/** Returns the user's tag. Users whose tags collide count against the same fair share. */
 export function writerTagOf(user: string): number {
   if (user === ANONYMOUS) return 0;
   const name = ENCODER.encode(user);

@@ -1,6 +1,6 @@
 /**
- * The broker: what a node does for its clients, as typed calls. Protocol sessions (sessions/) translate bytes to these
- * calls and results to bytes. They decide nothing.
+ * The broker interface: the typed operations that a node offers to clients. Protocol sessions (server/protocols)
+ * translate requests to these calls, and results to responses. They contain no policy.
  *
  * @module
  */
@@ -14,10 +14,10 @@ import type { ClusterBroker } from "./cluster_broker.ts";
 import type { TopicImports } from "./topic_imports.ts";
 import type { UserAdmin } from "./user_admin.ts";
 
-/** What members of groups ask the node that coordinates them: see `GroupCoordinator`. */
+/** Requests that group members send to the group coordinator. See `GroupCoordinator`. */
 export interface Groups extends GroupCalls {
-  /** The committed offsets of some partitions, or why the caller doesn't get one; `null`: of all that it may see. */
-  positionsOf(
+  /** Returns each partition's committed offset, or an error. `null` selects all partitions visible to the caller. */
+  fetchOffsets(
     groupId: string,
     partitions: readonly string[] | null,
   ): Promise<ReadonlyMap<string, CommittedGroupOffset | Error>>;
@@ -37,39 +37,39 @@ type GroupCalls = Pick<
   | "sync"
 >;
 
-/** What Kafka's transactional producers ask the node that coordinates them. */
+/** Requests that transactional producers send to the transaction coordinator. */
 export type Transactions = Pick<
   TransactionCoordinator,
   "addOffsets" | "addPartitions" | "end" | "init" | "list"
 >;
 
-/** What any node answers about transactions. */
+/** Transaction queries and administration. Any node serves them. */
 export type TransactionQueries = Pick<
   TransactionCalls,
   "abort" | "abortHanging" | "describe" | "list" | "pendingOf" | "producers"
 >;
 
-/** Compacted topics as tables. */
+/** Key lookups in compacted topics. */
 export type TableCalls = Pick<Tables, keyof Tables>;
 
-/** Topics whose messages have given offsets. */
+/** Topic imports, which preserve the offsets of messages. */
 export type ImportCalls = Pick<TopicImports, "append" | "begin" | "finish">;
 
-/** What workers and operators do with queues. */
+/** Queue operations for workers and operators. */
 export type QueueCalls = Pick<Queues, keyof Queues>;
 
-/** Users and their rights. Changes are valid on all nodes within a second, on open connections too. */
+/** Administration of users and ACLs. A change takes effect on all nodes within a second, also on open connections. */
 export type Users = Pick<UserAdmin, keyof UserAdmin>;
 
 /**
- * What a node does for clients. A partition's name is the topic's for partition 0, and `logs/3` for partition 3. Errors
- * have codes (common/errors.ts). A call with a `topicId` fails if the topic of that name has another id. With `null` or
- * no id, it applies to the present topic of that name.
+ * The operations that a node offers to clients. Partition 0 has the name of its topic, and partition 3 of `logs` is
+ * `logs/3`. Errors have codes (common/errors.ts). A call with a `topicId` fails if the named topic has a different id.
+ * Without an id, or with `null`, the call applies to the current topic of that name.
  */
 export interface Broker extends
   Omit<
     ClusterBroker,
-    | "cursors"
+    | "committedOffsets"
     | "groups"
     | "imports"
     | "isNotServing"
@@ -80,8 +80,8 @@ export interface Broker extends
     | "users"
   > {
   /**
-   * Whether clients should use another node: this one starts, stops, or has lost contact for good. Most of its calls fail as
-   * `unavailable`. ⛔ Disconnect clients that don't understand that.
+   * Whether clients should use another node, because this one is starting, stopping or permanently disconnected. Most
+   * calls then fail with `unavailable`. ⛔ Disconnect clients that don't handle that error.
    */
   readonly isNotServing: boolean;
   readonly groups: Groups;

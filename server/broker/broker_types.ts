@@ -1,5 +1,5 @@
 /**
- * The arguments and results of the broker's calls.
+ * Argument and result types of the broker interface.
  *
  * @module
  */
@@ -13,45 +13,45 @@ import type {
 import type { Assignments } from "../metadata/mod.ts";
 import type { BatchWaiter } from "../partitions/mod.ts";
 
-/** The range of offsets that can be read. */
+/** The readable offset range of a partition. */
 export interface TopicOffsets {
-  /** Offset of the first entry. */
+  /** Log start offset. */
   first: number;
-  /** Offset of the next entry to be appended. */
+  /** High watermark. */
   next: number;
-  /** Offset of the first message of the oldest open transaction, or `next`. Readers of committed messages end there. */
+  /** Last stable offset: the first offset of the oldest open transaction, or `next`. It bounds `read_committed`. */
   stable: number;
   topicId: string;
 }
 
-/** A node, and where clients reach it. */
+/** A node and its advertised client address. */
 export interface ClientNode {
   readonly id: number;
   readonly host: string;
   readonly port: number;
-  /** The data centre or rack that it is in, if it was told. */
+  /** The node's zone (Kafka's rack), if one is configured. */
   readonly zone: string | null;
 }
 
-/** The cluster as clients see it. */
+/** Cluster metadata for clients. */
 export interface ClusterDescription {
   readonly clusterId: string;
   readonly nodes: readonly ClientNode[];
-  /** The node that changes metadata. Any other one passes changes on to it. */
+  /** The Raft leader. Other nodes forward metadata changes to it. */
   readonly controller: number | null;
 }
 
 /** One partition of a topic. */
 export interface PartitionDescription {
   readonly index: number;
-  /** The node that takes appends; `null`: none can at the moment. */
+  /** The partition leader, or `null` if the partition is offline. */
   readonly leader: number | null;
-  /** Number of the open segment. */
+  /** The number of the open segment. */
   readonly leaderEpoch: number;
   readonly replicas: readonly number[];
-  /** Those of the replicas whose nodes are live. */
+  /** The subset of `replicas` on live nodes. */
   readonly liveReplicas: readonly number[];
-  /** The replica list for Kafka's clients. It includes missing replicas: see `listedReplicasOf()`. */
+  /** The replica list for Kafka clients. It includes missing replicas: see `listedReplicasOf()`. */
   readonly listedReplicas: readonly number[];
 }
 
@@ -61,49 +61,49 @@ export interface TopicDescription {
   readonly topicId: string;
   readonly replicationFactor: number;
   readonly settings: SettingValues;
-  /** By their index. */
+  /** Ordered by partition index. */
   readonly partitions: readonly PartitionDescription[];
 }
 
 /** A page of topics. */
 export interface SelectedTopics {
   readonly topics: readonly {
-    /** One for each partition. */
+    /** One row per partition. */
     readonly rows: readonly PartitionRow[];
     readonly description: TopicDescription;
   }[];
-  /** Number of all topics that fit the search. */
+  /** Total number of topics that match the search. */
   readonly total: number;
-  /** Whether others follow. */
+  /** Whether another page follows. */
   readonly hasMore: boolean;
 }
 
-/** For calls that may create a topic, a group or a cursor. `authorizedBroker()` names the caller. */
+/** Option of calls that may create a topic, a group or a committed offset. `authorizedBroker()` sets it. */
 export interface Owned {
-  /** Whose share it becomes part of. Default: nobody's. */
+  /** The user whose fair share is charged. Default: no user. */
   readonly owner?: string;
 }
 
-/** A topic to be created. */
+/** Specification of a new topic. */
 export interface NewTopic {
-  /** `null`: the default. */
+  /** Partition count, or `null` for the default. */
   readonly partitions: number | null;
   readonly settings: SettingChanges;
-  /** The nodes that each partition should be on: see `PartitionInfo.assigned`. Default: the cluster chooses. */
+  /** Explicit replica assignment (see `PartitionInfo.assigned`). By default the cluster places the replicas. */
   readonly assigned?: Assignments | undefined;
 }
 
 /**
- * Appends the batches of one connection. ⛔ What it sends to one partition enters the log in the order of the calls,
- * also where the batches are forwarded, or a segment ends between them. If one is given up, so are those behind it.
+ * Appends the record batches of one connection. ⛔ Batches for one partition enter the log in call order, even if they
+ * are forwarded or a segment rolls over between them. If one batch fails, all later pending batches fail too.
  */
 export interface OrderedAppends {
   /**
-   * Appends one Kafka record batch, whose checksum and header the caller has checked. Resolves when it is committed, with
-   * the offset of its first message. The bytes are copied before this returns. A transactional batch needs `write`.
+   * Appends one record batch. The caller must have validated its checksum and header. Resolves with the base offset when
+   * the batch is committed. The bytes are copied before the call returns. A transactional batch requires `write`.
    */
   append(partition: string, batch: Uint8Array, write?: TransactionalWrite): Promise<number>;
-  /** The same without a promise, for callers with many small batches. It never throws. */
+  /** Callback variant of {@link append}, which saves a promise per batch. Never throws. */
   begin(
     partition: string,
     batch: Uint8Array,
@@ -111,10 +111,10 @@ export interface OrderedAppends {
     write?: TransactionalWrite,
   ): void;
   /**
-   * Refuses what the client sends behind a batch that was refused for now. Call what this returns when the client gets the
-   * answer.
+   * Rejects the batches that follow one that failed with a retriable error. Call the returned function when the error
+   * response is sent to the client.
    */
   postpone(partition: string): () => void;
-  /** The first offset that is left in the partition, as far as this node knows. */
+  /** Returns the partition's log start offset from local metadata. */
   startOffset(partition: string): number;
 }

@@ -2,7 +2,10 @@ import assert from "node:assert/strict";
 import { fake } from "../../tests/helpers/fake.ts";
 import { silentJobs } from "../../tests/helpers/silent_jobs.ts";
 import { SeededRandom, SimClock } from "../../tests/sim/world/mod.ts";
-import { type BrokerParts, ClusterBroker } from "./cluster_broker.ts";
+import { groupsFeature } from "../features/groups/feature.ts";
+import type { Features } from "../features/mod.ts";
+import { type BrokerParts, type ClusterBroker, createClusterBroker } from "./cluster_broker.ts";
+import { IsolationDetector, type IsolationDetectorParts } from "./isolation_detector.ts";
 import {
   InvalidSettingError,
   MemoryBudget,
@@ -25,17 +28,17 @@ import { MetricRegistry } from "../metrics/mod.ts";
 
 const IDS: Readonly<TopicIds> = new TopicIds("6ba7b810-9dad-11d1-80b4-00c04fd430c8");
 
-/** A node with an old view of metadata. A refresh or a proposal brings it up to date. */
-class Behind {
+/** A node with stale metadata. A refresh or a proposal brings it up to date. */
+class StaleNode {
   readonly state = new MetadataState();
   readonly proposed: string[] = [];
-  /** Commands that are committed, but not applied here yet. */
+  /** Commands that are committed, but not yet applied locally. */
   news: Command[] = [];
   isNetworkIsolated = false;
   topicsVersion = 0;
   heard: number[] = [];
   readonly voters = [1, 2, 3];
-  /** Called when the leader of the open segment has returned the end. */
+  /** Called after the partition leader has returned the high watermark. */
   onAsked = () => {};
   readonly clock = new SimClock();
   readonly broker: ClusterBroker;
@@ -67,21 +70,31 @@ class Behind {
       numPartitions: autoCreatePartitions || 1,
       isAutoCreateForText,
     };
-    this.broker = new ClusterBroker(fake<BrokerParts>({
+    const node = fake<IsolationDetectorParts>({
+      metadata,
+      random: new SeededRandom("behind"),
+      isLive: (node: number) => this.heard.includes(node),
+      raft: { status: { config: { voters: this.voters } } },
+    });
+    const parts = fake<BrokerParts>({
+      ...node,
+      config,
+      clock: this.clock,
       jobs: silentJobs(this.clock),
       settings: new NodeSettings(config as NodeConfig, metadata),
-      imports: () => ({}),
-      clock: this.clock,
-      random: new SeededRandom("behind"),
-      metadata,
-      placeFirst: ({ partitions }: { partitions: number }) =>
-        Array.from({ length: partitions }, () => ({ leader: 1, replicas: [1] })),
+      store: { list: () => [] },
+      isolation: new IsolationDetector(node),
+      isUsable: node.isLive,
+      placer: {
+        placeFirst: ({ partitions }: { partitions: number }) =>
+          Array.from({ length: partitions }, () => ({ leader: 1, replicas: [1] })),
+      },
       node: {
         registry: new MetricRegistry(),
         config,
-        isLive: (node: number) => this.heard.includes(node),
+        isLive: node.isLive,
         isLost: () => false,
-        raft: { status: { config: { voters: this.voters } } },
+        raft: node.raft,
       },
       takeovers: { isListed: () => false },
       routes: {
@@ -102,7 +115,9 @@ class Behind {
           return Promise.resolve(found);
         },
       },
-    }));
+    });
+    const features = fake<Features>({ groups: groupsFeature(parts) });
+    this.broker = createClusterBroker({ ...parts, features });
   }
 
   #learn(): void {
@@ -112,8 +127,8 @@ class Behind {
 
 const DELETE: Command = { kind: "deleteTopic", topic: "t", topicEpoch: 1 };
 
-Deno.test("ClusterBroker.register() re-creates a topic when this node doesn't know yet that it was deleted", async () => {
-  const node = new Behind();
+Deno.test("ClusterBroker.register() re-creates a deleted topic despite stale metadata", async () => {
+  const node = new StaleNode();
   node.news = [DELETE];
   await node.broker.register("t");
   assert.deepEqual(node.proposed, ["createTopic"]);
@@ -121,7 +136,7 @@ Deno.test("ClusterBroker.register() re-creates a topic when this node doesn't kn
 });
 
 Deno.test("ClusterBroker.register() re-creates a topic that is deleted while its retention is updated", async () => {
-  const node = new Behind();
+  const node = new StaleNode();
   const register = node.broker.register("t", {
     partitions: null,
     settings: { "retention.entries": "7" },
@@ -134,15 +149,15 @@ Deno.test("ClusterBroker.register() re-creates a topic that is deleted while its
 });
 
 Deno.test("ClusterBroker.register() proposes nothing for an existing topic, and fails without a refresh", async () => {
-  const node = new Behind();
+  const node = new StaleNode();
   await node.broker.register("t");
   assert.deepEqual(node.proposed, []);
   node.isNetworkIsolated = true;
   await assert.rejects(node.broker.register("t"), UnavailableError);
 });
 
-Deno.test("ClusterBroker.removeNode() refuses to give up a running node", async () => {
-  const node = new Behind();
+Deno.test("ClusterBroker.removeNode() refuses to declare a running node lost", async () => {
+  const node = new StaleNode();
   node.heard = [1, 3];
   await assert.rejects(node.broker.removeNode(3, { acceptLoss: true }), (error: Error) => {
     return error instanceof RejectedError && /node 3 is still running/.test(error.message);
@@ -153,16 +168,16 @@ Deno.test("ClusterBroker.removeNode() refuses to give up a running node", async 
   assert.deepEqual(node.proposed, ["drainNode", "declareNodeLost"]);
 });
 
-Deno.test("ClusterBroker.removeNode() hears a majority before it takes a node for gone", async () => {
-  const node = new Behind();
+Deno.test("ClusterBroker.removeNode() contacts a majority before it declares a node lost", async () => {
+  const node = new StaleNode();
   node.heard = [1];
   const removal = node.broker.removeNode(3, { acceptLoss: true });
   node.heard = [1, 2, 3];
   await assert.rejects(removal, /node 3 is still running/);
 });
 
-Deno.test("ClusterBroker.removeNode() says what to do when a majority is gone", async () => {
-  const node = new Behind();
+Deno.test("ClusterBroker.removeNode() gives recovery advice when a majority is down", async () => {
+  const node = new StaleNode();
   node.voters.pop();
   node.heard = [1];
   node.isNetworkIsolated = true;
@@ -170,7 +185,7 @@ Deno.test("ClusterBroker.removeNode() says what to do when a majority is gone", 
     await assert.rejects(node.broker.removeNode(2, { acceptLoss }), (error: Error) => {
       assert.match(
         error.message,
-        /majority of the 2 voting nodes; out of reach: 2\. .*walrus dump/,
+        /majority of the 2 voters; unreachable: 2\. .*walrus dump/,
       );
       return error instanceof UnavailableError;
     });
@@ -178,8 +193,8 @@ Deno.test("ClusterBroker.removeNode() says what to do when a majority is gone", 
   assert.deepEqual(node.proposed, []);
 });
 
-Deno.test("ClusterBroker.offsets() returns no end before the first offset after a concurrent trim", async () => {
-  const node = new Behind();
+Deno.test("ClusterBroker.offsets() returns no high watermark below the log start offset after a concurrent trim", async () => {
+  const node = new StaleNode();
   const { topicId, ...offsets } = await node.broker.offsets("t");
   assert.deepEqual(offsets, { first: 0, next: 3, stable: 3 });
   node.onAsked = () => {
@@ -193,8 +208,8 @@ Deno.test("ClusterBroker.offsets() returns no end before the first offset after 
   assert.deepEqual(await node.broker.offsets("t"), { first: 5, next: 5, stable: 5, topicId });
 });
 
-Deno.test("ClusterBroker.offsets() doesn't return the old topic's end after a concurrent re-creation", async () => {
-  const node = new Behind();
+Deno.test("ClusterBroker.offsets() doesn't return the old topic's high watermark after a concurrent re-creation", async () => {
+  const node = new StaleNode();
   let asked = 0;
   node.onAsked = () => {
     if (asked++ > 0) return;
@@ -206,12 +221,12 @@ Deno.test("ClusterBroker.offsets() doesn't return the old topic's end after a co
   assert.equal(topicId, IDS.of(node.state.topics.get("t")!));
 });
 
-Deno.test("ClusterBroker creates topics for messages where that is allowed, and never for reads", async () => {
+Deno.test("ClusterBroker auto-creates topics for writes if enabled, and never for reads", async () => {
   const message = { key: null, connection: 1 };
-  const strict = new Behind();
+  const strict = new StaleNode();
   await strict.broker.partitions.forKey("new", message);
   assert.deepEqual(strict.proposed, []);
-  const open = new Behind({ isAutoCreateForText: true });
+  const open = new StaleNode({ isAutoCreateForText: true });
   const spec = { offset: 0, count: 1, maxBytes: 1 };
   await assert.rejects(open.broker.offsets("typo"), UnknownTopicError);
   await assert.rejects(open.broker.fetch("typo", spec), UnknownTopicError);
@@ -220,24 +235,24 @@ Deno.test("ClusterBroker creates topics for messages where that is allowed, and 
   assert.deepEqual(open.proposed, ["createTopic"]);
 });
 
-Deno.test("ClusterBroker.put() says why a topic can't be created", async () => {
+Deno.test("ClusterBroker.put() reports why a topic can't be created", async () => {
   const values = [new Uint8Array(1)];
-  const node = new Behind({ isAutoCreateForText: true });
+  const node = new StaleNode({ isAutoCreateForText: true });
   await assert.rejects(node.broker.put("__consumer_offsets", values), InvalidSettingError);
   node.isNetworkIsolated = true;
   await assert.rejects(node.broker.put("new", values), UnavailableError);
 });
 
-Deno.test("ClusterBroker.describeTopic() creates a topic with as many partitions as the node says", async () => {
+Deno.test("ClusterBroker.describeTopic() auto-creates a topic with num.partitions partitions", async () => {
   for (const autoCreatePartitions of [0, 1, 12]) {
-    const { broker } = new Behind({ autoCreatePartitions });
+    const { broker } = new StaleNode({ autoCreatePartitions });
     const created = await broker.describeTopic("new", { create: true });
     assert.equal(created?.partitions.length ?? 0, autoCreatePartitions);
   }
 });
 
 Deno.test("ClusterBroker deletes only the topic with the given id", async () => {
-  const node = new Behind();
+  const node = new StaleNode();
   const old = IDS.of(node.state.topics.get("t")!);
   node.news = [DELETE, creation([1], { firstSegment: 2 })];
   await node.broker.deleteTopic("t", old);
@@ -246,8 +261,8 @@ Deno.test("ClusterBroker deletes only the topic with the given id", async () => 
   assert.deepEqual(node.proposed, ["deleteTopic"]);
 });
 
-Deno.test("ClusterBroker.state() reports the new topic while a report of the deleted one is being made", async () => {
-  const node = new Behind();
+Deno.test("ClusterBroker.state() reports the new topic while a report of the deleted one is queued", async () => {
+  const node = new StaleNode();
   const old = node.broker.state("t");
   await Promise.resolve();
   await node.broker.deleteTopic("t");
@@ -258,8 +273,8 @@ Deno.test("ClusterBroker.state() reports the new topic while a report of the del
   assert.equal(ids[1], IDS.of(node.state.topics.get("t")!));
 });
 
-Deno.test("ClusterBroker.topicName() lets other work run while it computes the ids of many topics", async () => {
-  const node = new Behind();
+Deno.test("ClusterBroker.topicName() yields while it computes the ids of many topics", async () => {
+  const node = new StaleNode();
   // The scheduler reads the clock once for 16 items.
   for (let i = 0; i < 1000; i++) node.state.apply(creation([1], { topic: `t${i}` }), []);
   let pauses = 0;
@@ -274,8 +289,8 @@ Deno.test("ClusterBroker.topicName() lets other work run while it computes the i
   assert.ok(pauses > 10, `${pauses}`);
 });
 
-Deno.test("ClusterBroker.topicName() looks through all topics only after a change of them", async () => {
-  const node = new Behind();
+Deno.test("ClusterBroker.topicName() rescans the topics only after they change", async () => {
+  const node = new StaleNode();
   const topics = node.state.topics as Map<string, TopicInfo>;
   const id = IDS.of(topics.get("t")!);
   assert.equal(await node.broker.topicName(id), "t");
@@ -289,8 +304,8 @@ Deno.test("ClusterBroker.topicName() looks through all topics only after a chang
   assert.equal(await node.broker.topicName(id), null);
 });
 
-Deno.test("ClusterBroker.describeCluster() names the live nodes only, unless the node is cut off", () => {
-  const node = new Behind();
+Deno.test("ClusterBroker.describeCluster() lists only live nodes, unless the node is isolated", () => {
+  const node = new StaleNode();
   const nodes = () => node.broker.describeCluster(0).nodes.map(({ id }) => id);
   for (const id of [1, 2, 3]) node.state.apply(registration(id), []);
   node.heard = [1, 3];
@@ -301,8 +316,8 @@ Deno.test("ClusterBroker.describeCluster() names the live nodes only, unless the
   assert.deepEqual(nodes(), [1], "without the other one of two, it is the best");
 });
 
-Deno.test("ClusterBroker names any node as a leader while it is cut off, and only others for what needs a majority", async () => {
-  const node = new Behind();
+Deno.test("An isolated ClusterBroker advertises any node as leader, and only other nodes as coordinator", async () => {
+  const node = new StaleNode();
   const { broker } = node;
   for (const id of [1, 2, 3]) node.state.apply(registration(id), []);
   node.heard = [1];

@@ -1,5 +1,5 @@
 /**
- * Whom a node names to clients while it is cut off from most others, and can't know who leads.
+ * Chooses the leaders that a node advertises while a network partition isolates it from the majority.
  *
  * @module
  */
@@ -8,16 +8,16 @@ import type { RaftNode } from "../../raft/mod.ts";
 import type { Random } from "../../world/mod.ts";
 import type { MetadataState } from "../metadata/mod.ts";
 
-/** What it needs to know. */
+/** Dependencies of {@link IsolationDetector}. */
 export interface IsolationDetectorParts {
   readonly raft: Pick<RaftNode, "status">;
   readonly metadata: { readonly state: Pick<MetadataState, "nodes"> };
   readonly random: Random;
-  /** Whether this node hears it. */
+  /** Whether this node has recent contact with `node`. */
   readonly isLive: (node: number) => boolean;
 }
 
-/** One per node. */
+/** Detects that the node is isolated. The broker and the group coordinator consult it. */
 export class IsolationDetector {
   readonly #parts: IsolationDetectorParts;
 
@@ -25,7 +25,7 @@ export class IsolationDetector {
     this.#parts = parts;
   }
 
-  /** Whether the nodes that this one doesn't hear may be a majority. If it hears half of them, no other node is better. */
+  /** Whether the unreachable voters may form a majority. If half are reachable, no other node is better connected. */
   get isNetworkIsolated(): boolean {
     const { isLive, raft } = this.#parts;
     const { voters } = raft.status.config;
@@ -34,19 +34,19 @@ export class IsolationDetector {
   }
 
   /**
-   * The node tells clients that any node leads a topic, and perhaps another one the next time. A client that finds nobody there
-   * asks again, and any node that lives takes its requests. Some clients, such as KafkaJS, never get away from a node that
-   * doesn't answer them.
+   * A random node to advertise as partition leader, or `null` if this node isn't isolated. A client that can't reach
+   * that node refreshes its metadata, and any live node accepts its requests. The choice varies because some clients,
+   * such as KafkaJS, never move away from an unresponsive node.
    *
-   * It may name itself, too: if the others are dead, clients can read what it has. `null`: it isn't cut off.
+   * The choice includes this node: if the others are down, clients can still read its local data.
    */
   get assumedLeader(): number | null {
     return this.#anyNode(() => true);
   }
 
   /**
-   * The same for groups and for changes of topics. ⛔ These need a majority, and only nodes that this one doesn't hear can have
-   * one. It refuses such a request itself, and some programs end then.
+   * Like {@link assumedLeader}, for the group coordinator and the controller. ⛔ Both need a majority, which only the
+   * unreachable nodes can have. This node would reject such requests, and some clients exit on that error.
    */
   get assumedCoordinator(): number | null {
     return this.#anyNode((id) => !this.#parts.isLive(id));

@@ -1,6 +1,8 @@
 /**
- * What a node does for clients, in any protocol: `broker.ts` is the interface, `cluster_broker.ts` implements it. Uses
- * routing, cursors, metadata and reports; knows no protocol.
+ * The protocol-independent operations that a node offers to clients. `broker.ts` is the interface, and
+ * `cluster_broker.ts` implements it. The other files administer topics, nodes, users and settings.
+ *
+ * Uses reports, features, cluster, partitions and metadata.
  *
  * @module
  */
@@ -17,3 +19,5 @@ export * from "./topic_settings.ts";
 export * from "./unavailable_broker.ts";
 export * from "./user_admin.ts";
 export * from "./node_settings.ts";
+export { IsolationDetector } from "./isolation_detector.ts";
+export { UsableNodes } from "./usable_nodes.ts";

@@ -1,5 +1,5 @@
 /**
- * Changes the size of the cluster: removes nodes, and sets how many nodes are expected.
+ * Node removal and the expected cluster size.
  *
  * @module
  */
@@ -8,7 +8,7 @@ import type { RaftNode } from "../../raft/mod.ts";
 import { RejectedError, UnavailableError } from "../common/mod.ts";
 import type { Metadata } from "../metadata/mod.ts";
 
-/** What the changes need. */
+/** Dependencies of {@link NodeAdmin}. */
 export interface NodeAdminParts {
   metadata: Pick<Metadata, "propose" | "refresh">;
   raft: Pick<RaftNode, "status">;
@@ -23,17 +23,20 @@ export class NodeAdmin {
     this.#parts = parts;
   }
 
-  /** See `ClusterBroker.removeNode()`. */
+  /**
+   * Starts to drain a node, which leaves the cluster when it is empty. `acceptLoss` declares the node permanently lost,
+   * and is rejected while the node is reachable.
+   */
   async remove(id: number, { acceptLoss }: { acceptLoss: boolean }): Promise<void> {
     const { isLive, metadata } = this.#parts;
     const kind = acceptLoss ? "declareNodeLost" as const : "drainNode" as const;
     try {
-      // A node that has just stood still hears nobody. That says nothing about the others.
+      // After a process pause, all peers appear to be down. Contact a majority first.
       if (acceptLoss) await metadata.refresh();
       if (acceptLoss && isLive(id)) {
         throw new RejectedError(
-          `node ${id} is still running and knows what it has stored: ` +
-            `stop it for good first, or remove it without accept-loss`,
+          `node ${id} is still running, so its data is not lost: ` +
+            `stop it permanently first, or remove it without accept-loss`,
         );
       }
       await metadata.propose({ kind, id });
@@ -43,27 +46,24 @@ export class NodeAdmin {
     }
   }
 
-  /** See `ClusterBroker.expectNodes()`. */
+  /** Sets the expected cluster size. With fewer nodes, segments count as under-replicated. */
   expect(count: number): Promise<void> {
     const command = { kind: "expectNodes" as const, count };
     return this.#parts.metadata.propose(command);
   }
 
-  /**
-   * If a majority of voters is out of reach, no node can be removed. @throws {UnavailableError} that says so, and what
-   * to do.
-   */
+  /** @throws {UnavailableError} with recovery advice if no majority of voters is reachable. */
   #mustReachMajority(removed: number): void {
     const { isLive, raft } = this.#parts;
     const { voters } = raft.status.config;
     const missing = voters.filter((id) => !isLive(id));
     if (2 * missing.length < voters.length) return;
     throw new UnavailableError(
-      `node ${removed} can't be removed without a majority of the ${voters.length} voting nodes; out of reach: ` +
+      `cannot remove node ${removed} without a majority of the ${voters.length} voters; unreachable: ` +
         `${
           missing.join(", ")
-        }. Start them again. If their disks are gone for good, begin a new cluster with what walrus dump ` +
-        `finds on the others (OPERATIONS.md, "A majority is gone for good")`,
+        }. Restart them. If their disks are permanently lost, create a new cluster from the data that walrus dump ` +
+        `recovers from the other nodes (OPERATIONS.md, "A majority is gone for good")`,
     );
   }
 }

@@ -1,9 +1,8 @@
 /**
- * The values of a running node's settings. The node's own dynamic value comes first, then the one for all nodes, then the
- * one that it was started with, then the default. Metadata has the dynamic values.
+ * The effective settings of a running node. In order of precedence: the node's dynamic value, the cluster-wide dynamic
+ * value, the static value, the default. Metadata stores the dynamic values.
  *
- * ⛔ Defaults for topics are copied into a topic when it is created. One command must not make all topics lose messages
- * (spec/DECISIONS.md, 63).
+ * ⛔ Topic defaults are copied into a topic at creation. Otherwise one command could delete messages from all topics.
  *
  * @module
  */
@@ -38,35 +37,35 @@ import {
 import type { TopicDescription } from "./broker_types.ts";
 import { withSettings } from "./topic_settings.ts";
 
-/** In place of a node's id: all nodes. */
+/** The node id that selects the cluster-wide settings. */
 export const ALL_NODES = 0;
 
-/** The node settings that are defaults for new topics, by the names of the topic settings. They are only dynamic. */
+/** The node settings that are defaults for new topics, keyed by topic setting name. They have no static value. */
 export const TOPIC_DEFAULTS: SettingTable = Object.fromEntries(
   Object.values<Setting>(TOPIC_SETTINGS).flatMap((setting) =>
     setting.nodeDefault === undefined ? [] : [[setting.name, {
       name: setting.nodeDefault,
       scope: "node",
-      // "No limit" is stored, too: it overrides the value for all nodes.
+      // "No limit" is stored explicitly, because it overrides the cluster-wide value.
       type: { ...setting.type, normalize: undefined },
       default: setting.default,
-      description: `The ${setting.name} of topics that are created from now on.`,
+      description: `Default ${setting.name} for new topics.`,
     }]]
   ),
 );
 
 const NODE_ID = { type: integer(1, NODE_ID_MAX), description: "The node's id.", isReadOnly: true };
-/** What Kafka's tools expect among a broker's settings, and nobody sets. */
+/** Read-only settings that Kafka tools expect in a broker's configuration. */
 const DERIVED = defineSettings("node", {
   brokerId: { ...NODE_ID, name: "broker.id" },
   nodeId: { ...NODE_ID, name: "node.id" },
   minInSyncReplicas: { ...TOPIC_SETTINGS.minInSyncReplicas, isReadOnly: true },
 });
 
-/** The settings that a request may name. */
+/** The settings that a request can change. */
 export const SETTABLE_NODE_SETTINGS: SettingTable = { ...NODE_SETTINGS, ...TOPIC_DEFAULTS };
 
-/** Resolves, describes and changes node settings. The node's parts read their values here. */
+/** Resolves, describes and changes node settings. Components read their effective values here. */
 export class NodeSettings {
   readonly #config: NodeConfig;
   readonly #metadata: Pick<Metadata, "propose" | "refresh" | "state">;
@@ -76,7 +75,7 @@ export class NodeSettings {
     this.#metadata = metadata;
   }
 
-  /** Returns the value that is in effect now. For another node, this node's static value stands in for that node's. */
+  /** Returns the effective value. For another node, the local static value substitutes for that node's. */
   get<Key extends keyof NodeSettingValues>(
     key: Key,
     node = this.#config.nodeId,
@@ -89,7 +88,7 @@ export class NodeSettings {
     return value as NodeSettingValues[Key];
   }
 
-  /** The settings that a new topic gets, unless its client gives others. */
+  /** The default settings of a new topic. */
   get ofNewTopics(): SettingChanges {
     const { nodeSettings } = this.#metadata.state;
     const values = { ...nodeSettings.get(ALL_NODES), ...nodeSettings.get(this.#config.nodeId) };
@@ -102,7 +101,7 @@ export class NodeSettings {
   ofTopic({ partitions, settings }: TopicDescription): DescribedSetting[] {
     const replicas = Math.min(...partitions.map(({ replicas }) => replicas.length));
     const majority = `${majorityOf(replicas)}`;
-    // Tools conclude from this one how many nodes may fail. So they get the majority, also if less was asked for.
+    // Tools derive the fault tolerance from this setting. Report the majority, even if a lower value was requested.
     const { "min.insync.replicas": inSync, ...others } = settings;
     return describeSettings(TOPIC_SETTINGS, {
       topic: inSync === majority ? settings : others,
@@ -110,7 +109,7 @@ export class NodeSettings {
     });
   }
 
-  /** The defaults that the table of topic settings lacks, for a topic with these settings. */
+  /** Returns the topic defaults that depend on the node, and are therefore not in the settings table. */
   #topicDefaults({ "segment.bytes": _, ...settings }: SettingValues): SettingValues {
     const segmentBytes = segmentBytesOf({ settings }, this.get("maxSegmentBytes"));
     return {
@@ -121,7 +120,7 @@ export class NodeSettings {
     };
   }
 
-  /** Describes a node, or {@link ALL_NODES}. The static values are this node's: Kafka's clients ask each node itself. */
+  /** Describes a node, or {@link ALL_NODES}. Static values are the local ones: Kafka clients query each node directly. */
   async describe(node: number): Promise<DescribedSetting[]> {
     const own = node === ALL_NODES ? {} : await this.#dynamicValues(node);
     const cluster = await this.#dynamicValues(ALL_NODES);
@@ -155,7 +154,7 @@ export class NodeSettings {
     );
     if (fixed !== undefined) {
       throw new InvalidSettingError(
-        `${fixed.name} can't change while a node runs: set ${variableOf(fixed)}, and restart it`,
+        `${fixed.name} cannot be changed at run time: set ${variableOf(fixed)} and restart the node`,
       );
     }
     const before = await this.#dynamicValues(node);
@@ -169,6 +168,6 @@ export class NodeSettings {
     await this.#metadata.refresh();
     const { nodes, nodeSettings } = this.#metadata.state;
     if (node === ALL_NODES || nodes.has(node)) return nodeSettings.get(node) ?? {};
-    throw new InvalidSettingError(`there is no node ${node}: walrus cli nodes lists them`);
+    throw new InvalidSettingError(`unknown node ${node}: list the nodes with walrus cli nodes`);
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Finds the partition that a client means. Clients name a topic, `logs`, or one of its partitions, `logs/3`.
+ * Resolves a name in a request to partitions. A name is a topic, `logs`, or one of its partitions, `logs/3`.
  *
  * @module
  */
@@ -8,17 +8,17 @@ import { partitionOfKey } from "../../client/wire/mod.ts";
 import { PartitionNeededError } from "../common/mod.ts";
 import { canonicalName, type MetadataState, type TopicInfo } from "../metadata/mod.ts";
 
-/** What the chooser needs. */
+/** Dependencies of {@link TopicPartitions}. */
 export interface PartitionChooserParts {
   nodeId: number;
   metadata: { readonly state: MetadataState };
-  /** Updates metadata. @throws {UnavailableError} if no majority answers. */
+  /** Refreshes metadata. @throws {UnavailableError} without a majority. */
   refresh: (why: string) => Promise<void>;
-  /** Creates a topic that a client uses, if the node's settings allow it. */
+  /** Creates the topic if auto-creation is enabled. */
   maybeCreate: (topic: string, owner?: string) => Promise<unknown>;
 }
 
-/** Finds partitions. All names that it returns are those of metadata (`partitionName()`). One per node. */
+/** Resolves names for the protocol sessions. It returns canonical partition names (`partitionName()`). */
 export class TopicPartitions {
   readonly #parts: PartitionChooserParts;
 
@@ -26,29 +26,29 @@ export class TopicPartitions {
     this.#parts = parts;
   }
 
-  /** Whether this node knows the partition, or the topic. If not, other nodes may. */
+  /** Whether local metadata has the partition or topic. Local metadata may be stale. */
   isKnown(name: string): boolean {
     return this.#parts.metadata.state.partitions.has(name);
   }
 
   /**
-   * The partitions of a topic, or the named one. If the topic is unknown, this is the name: whoever uses it reports that.
+   * Returns all partitions of a topic, or the named partition. An unknown name is returned as is, and fails on use.
    *
    * @throws {UnavailableError}
    */
   async allOf(name: string): Promise<readonly string[]> {
     if (!isTopic(name)) return [canonicalName(name)];
     if (this.#topic(name) === undefined) {
-      await this.#parts.refresh(`topic ${name} is not known here`);
+      await this.#parts.refresh(`topic ${name} is not in local metadata`);
     }
     const partitions = this.#topic(name)?.partitions ?? [];
     return partitions.length < 2 ? [name] : partitions.map((partition) => partition.name);
   }
 
   /**
-   * The named partition, or the only one of a topic.
+   * Returns the named partition, or the only partition of a topic.
    *
-   * @throws {PartitionNeededError} if there are several.
+   * @throws {PartitionNeededError} if the topic has several partitions.
    */
   async onlyOf(name: string): Promise<string> {
     const names = await this.allOf(name);
@@ -57,22 +57,22 @@ export class TopicPartitions {
   }
 
   /**
-   * The partition for messages without a key. A connection's messages all go to the same one, so they keep their order.
+   * Returns the partition for messages without a key. A connection always gets the same one, which preserves order.
    *
-   * @param connection A number that differs from connection to connection.
+   * @param connection A number that is unique to the connection.
    */
   forConnection(name: string, connection: number): string {
-    // The name in metadata is the same string each time. A new one would be hashed by each map that has partitions.
+    // Reuse the string from metadata. Its hash is cached, which speeds up lookups in maps keyed by partition.
     if (!isTopic(name)) {
       return this.#parts.metadata.state.partitions.get(name)?.name ?? canonicalName(name);
     }
-    // An unknown topic is looked for when the messages are sent.
+    // An unknown topic is resolved later, by the append.
     const partitions = this.#topic(name)?.partitions ?? [];
     if (partitions.length < 2) return name;
     return partitions[(this.#parts.nodeId + connection) % partitions.length]!.name;
   }
 
-  /** The partition for a message: the named one, or that of its key. Creates the topic, if the node's settings allow that. */
+  /** Returns the named partition, or the partition of the key. Creates the topic if auto-creation is enabled. */
   async forKey(
     name: string,
     { key, connection, owner }: { key: Uint8Array | null; connection: number; owner?: string },
@@ -91,7 +91,7 @@ export class TopicPartitions {
   }
 }
 
-/** What others may ask it. */
+/** The public interface of {@link TopicPartitions}. */
 export type PartitionChooser = Pick<TopicPartitions, keyof TopicPartitions>;
 
 function isTopic(name: string): boolean {

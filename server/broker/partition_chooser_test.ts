@@ -6,7 +6,7 @@ import { TopicPartitions } from "./partition_chooser.ts";
 
 const NODE_ID = 2;
 
-/** Knows the topic `one`, and hears of `four`, with four partitions, at the next refresh. */
+/** Has the topic `one`. The next refresh adds the topic `four`, with four partitions. */
 function setUp() {
   const state = new MetadataState();
   state.apply(creation([1], { topic: "one" }), []);
@@ -22,7 +22,7 @@ function setUp() {
   return { chooser, created };
 }
 
-Deno.test("TopicPartitions finds all partitions of a topic, also of one that this node doesn't know yet", async () => {
+Deno.test("TopicPartitions finds all partitions of a topic, even with stale metadata", async () => {
   const { chooser } = setUp();
   assert.deepEqual(await chooser.allOf("one"), ["one"]);
   assert.equal(await chooser.onlyOf("one/0"), "one");
@@ -33,7 +33,7 @@ Deno.test("TopicPartitions finds all partitions of a topic, also of one that thi
   assert.deepEqual(await chooser.allOf("none"), ["none"]);
 });
 
-Deno.test("TopicPartitions.forConnection() spreads connections, and keeps each at one partition", async () => {
+Deno.test("TopicPartitions.forConnection() spreads connections, and pins each to one partition", async () => {
   const { chooser } = setUp();
   await chooser.allOf("four");
   const chosen = [0, 1, 2, 3, 4].map((connection) => chooser.forConnection("four", connection));
@@ -42,7 +42,7 @@ Deno.test("TopicPartitions.forConnection() spreads connections, and keeps each a
   assert.equal(chooser.forConnection("four/0", 7), "four");
 });
 
-Deno.test("TopicPartitions.forKey() sends a key always to the same partition", async () => {
+Deno.test("TopicPartitions.forKey() always maps a key to the same partition", async () => {
   const { chooser, created } = setUp();
   const connection = 1, key = new TextEncoder().encode("anna");
   // Computed with Kafka's producer.

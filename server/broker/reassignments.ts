@@ -1,8 +1,8 @@
 /**
- * Changes a topic's replication factor or the nodes of its partitions, and reports the progress.
+ * Changes a topic's replication factor or replica assignment, and reports the progress.
  *
- * Metadata has only the target (metadata/reassignments.ts). Progress is derived from the segments, so no state has to
- * survive a failover. Sealed segments follow an assignment later, as moves. The progress leaves those out.
+ * Metadata stores only the target (metadata/reassignments.ts). Progress is derived from the segments, so no state has to
+ * survive a failover. Sealed segments follow a new assignment later, as replica moves. Progress excludes those moves.
  *
  * @module
  */
@@ -32,8 +32,8 @@ import { listedReplicasOf } from "./topic_description.ts";
 export interface ReassignmentTarget {
   readonly replicationFactor: number;
   /**
-   * The nodes of some partitions, preferred leader first. For another factor, it must have all partitions.
-   * `null`: the cluster chooses the nodes of all partitions.
+   * Replica lists by partition, preferred leader first. To change the replication factor, list all partitions.
+   * With `null`, the cluster places all partitions.
    */
   readonly assignments: readonly { index: number; nodes: readonly number[] }[] | null;
 }
@@ -41,26 +41,26 @@ export interface ReassignmentTarget {
 /** A partition that has not reached its target. */
 export interface PartitionReassignment {
   readonly partition: number;
-  /** The target, followed by `removing`. */
+  /** The target replicas, followed by `removing`. */
   readonly replicas: readonly number[];
-  /** Nodes of the target that lack the open segment, or a sealed one with too few replicas. */
+  /** Target nodes that lack the open segment or an under-replicated sealed segment. */
   readonly adding: readonly number[];
-  /** Nodes that hold the open segment, and won't hold the next one. */
+  /** Replicas of the open segment that are not in the target. */
   readonly removing: readonly number[];
-  /** Sealed segments with too few replicas. */
+  /** Number of under-replicated sealed segments. */
   readonly segmentsToCopy: number;
 }
 
-/** The replication of one topic. */
+/** The replication status of one topic. */
 export interface TopicReplication {
   readonly topic: string;
   readonly replicationFactor: number;
-  /** Number of partitions whose nodes a client has chosen. */
+  /** Number of partitions with an explicit replica assignment. */
   readonly assignedPartitions: number;
   readonly inProgress: readonly PartitionReassignment[];
 }
 
-/** What reassignments need. */
+/** Dependencies of {@link Reassignments}. */
 export interface ReassignmentsParts {
   readonly clock: Clock;
   readonly metadata: Pick<Metadata, "propose" | "refresh" | "state">;
@@ -76,10 +76,10 @@ export class Reassignments {
   }
 
   /**
-   * Resolves when the target is committed. Segments follow in the background.
+   * Starts a reassignment, and resolves when the target is committed. Segments move in the background.
    *
-   * @throws {UnknownTopicError | InvalidReplicationFactorError | InvalidAssignmentError} Nothing has changed.
-   * @throws {RejectedError} if another client has reassigned or deleted the topic meanwhile.
+   * @throws {UnknownTopicError | InvalidReplicationFactorError | InvalidAssignmentError} before any change.
+   * @throws {RejectedError} if another client has concurrently reassigned or deleted the topic.
    */
   async begin(name: string, { assignments, replicationFactor }: ReassignmentTarget): Promise<void> {
     const { metadata } = this.#parts;
@@ -103,10 +103,10 @@ export class Reassignments {
     });
   }
 
-  /** Reports the topics of these names that exist; `null`: all topics that were ever reassigned. */
+  /** Reports the named topics, skipping unknown ones. `null` selects all topics that were ever reassigned. */
   async list(names: readonly string[] | null): Promise<readonly TopicReplication[]> {
     const { clock, metadata } = this.#parts;
-    // Tools poll right after their change, perhaps at another node. Stale metadata would say "done".
+    // Tools poll right after their change, possibly on another node. Stale metadata would report completion.
     await metadata.refresh();
     const topics = names === null
       ? metadata.state.topics.values().filter(({ reassignments }) => reassignments > 0).toArray()
@@ -136,7 +136,7 @@ export class Reassignments {
     const possible = this.#parts.metadata.state.replicasFor(REPLICATION_FACTOR_MAX);
     if (factor < 1 || factor > Math.max(possible, present)) {
       throw new InvalidReplicationFactorError(
-        `topic ${name} can have 1 to ${possible} replicas in this cluster, not ${factor}`,
+        `invalid replication factor ${factor} for topic ${name}: this cluster allows 1 to ${possible}`,
       );
     }
     const inSync = explicitValueOf(TOPIC_SETTINGS.minInSyncReplicas, settings) ?? 1;
@@ -159,26 +159,26 @@ export class Reassignments {
       seen.add(index);
       if (nodes.length !== replicationFactor || new Set(nodes).size !== nodes.length) {
         throw new InvalidAssignmentError(
-          `partition ${index} needs ${replicationFactor} different nodes: ` +
+          `partition ${index} needs ${replicationFactor} distinct nodes: ` +
             "all partitions of a topic have the same replication factor",
         );
       }
       const missing = nodes.find((id) => !members.has(id) || draining.has(id));
       if (missing === undefined) continue;
       throw new InvalidAssignmentError(
-        `node ${missing} is not in the cluster, or is being removed: walrus cli nodes lists them`,
+        `node ${missing} is unknown or is being removed: list the nodes with walrus cli nodes`,
       );
     }
-    if (replicationFactor === 0) throw new InvalidAssignmentError("a partition needs a node");
+    if (replicationFactor === 0) throw new InvalidAssignmentError("the replica list is empty");
     if (replicationFactor === present || seen.size === partitions.length) return;
     throw new InvalidAssignmentError(
-      `the replication factor belongs to the whole topic: to change it from ${present} to ` +
+      `the replication factor applies to the whole topic: to change it from ${present} to ` +
         `${replicationFactor}, list all ${partitions.length} partitions in one request, ` +
         "or use walrus cli topics replication",
     );
   }
 
-  /** `null`: the partition is at its target. A node that is down delays nothing while another one stands in. */
+  /** Returns `null` if the partition is at its target. A substitute for a node that is down counts as the target. */
   #progressOf(partition: PartitionInfo): PartitionReassignment | null {
     const { isUsable, metadata: { state } } = this.#parts;
     const { assigned, index, segments, topic: { replicationFactor } } = partition;
@@ -199,26 +199,26 @@ export class Reassignments {
   }
 }
 
-/** The assignments that the command must carry. */
+/** Returns the assignments that differ from the current ones, for the metadata command. */
 function changedAssignments(
   { name, partitions, replicationFactor: present }: TopicInfo,
   { assignments, replicationFactor }: ReassignmentTarget,
 ): { index: number; nodes: readonly number[] }[] {
-  // The leader of the offsets topic coordinates all groups. It doesn't move for a client's choice.
+  // The leader of the offsets topic coordinates all groups, so clients must not move it.
   if (isInternal(name)) return [];
   if (replicationFactor !== present) return [...assignments ?? []];
   return (assignments ?? partitions.map(({ index }) => ({ index, nodes: [] })))
     .filter(({ index, nodes }) => `${nodes}` !== `${partitions[index]!.assigned ?? []}`);
 }
 
-/** ⛔ No client may make the offsets of all groups less durable. */
+/** ⛔ Clients must not reduce the durability of the offsets topic. */
 function mustRaiseOffsetsFactor(
   { replicationFactor: present }: TopicInfo,
   { assignments, replicationFactor }: ReassignmentTarget,
 ): void {
   if (replicationFactor > present || (replicationFactor === present && !assignments)) return;
   throw new InvalidReplicationFactorError(
-    `the cluster chooses the nodes of ${KAFKA_OFFSETS_TOPIC}, and its replication factor ` +
-      `(${present}) can only be raised`,
+    `the replicas of ${KAFKA_OFFSETS_TOPIC} cannot be assigned explicitly, and its replication factor ` +
+      `(${present}) can only be increased`,
   );
 }

@@ -1,11 +1,11 @@
 /**
- * Creates, changes and deletes topics, by commands to the cluster's metadata.
+ * Creates, alters and deletes topics by proposing metadata commands.
  *
- * Each call refreshes metadata first. With an old view a command might do the wrong thing, or nothing, and the client
- * would still be told that it was done.
+ * Each call refreshes metadata first. A command based on stale metadata could have the wrong effect, or none, while the
+ * client gets a success response.
  *
- * ⛔ Clients never find the cluster's own topics: one of them could delete the offsets of all groups. Only `register()`
- * takes their names, since the broker creates them with it.
+ * ⛔ Internal topics are invisible to clients, which could otherwise delete the offsets of all groups. Only `register()`
+ * accepts their names, because the node creates them with it.
  *
  * @module
  */
@@ -56,23 +56,23 @@ import {
   withSettings,
 } from "./topic_settings.ts";
 
-/** From so many partitions on, a command keeps all nodes busy long enough for their clients to notice. */
+/** A command with at least this many partitions blocks all nodes long enough to affect client latency. */
 const MANY_PARTITIONS = 1000;
-/** The next such command through this node waits so long for each of them, milliseconds: several times what they take. */
+/** Delay before this node's next large command, in milliseconds per partition. It is several times the actual cost. */
 const MS_PER_PARTITION = 0.1;
 
 const COMPACTED_PARTITIONS_WARNING =
-  "a compacted topic has got more partitions: old values stay in their partitions, " +
-  "and tombstones of Kafka clients no longer remove them. Delete such keys over HTTP";
+  "added partitions to a compacted topic; existing keys stay in their old partitions, " +
+  "where tombstones from Kafka clients no longer reach them: delete such keys over HTTP";
 
-/** What the administration of topics needs. */
+/** Dependencies of {@link TopicAdmin}. */
 export interface TopicAdminParts {
   clock: Clock;
   logger: Logger;
   metadata: Pick<Metadata, "propose" | "refresh" | "state">;
   topicIds: TopicIds;
   defaults: Pick<NodeSettings, "get" | "ofNewTopics">;
-  /** See `Placer`. */
+  /** Places the first segment of each new partition. See `Placer`. */
   placeFirst: (
     wanted: {
       name: string;
@@ -82,34 +82,34 @@ export interface TopicAdminParts {
       assigned?: Assignments | undefined;
     },
   ) => FirstNodes[];
-  /** The offset after the last committed entry, from the partition's leader. */
+  /** Fetches the high watermark from the partition's leader. */
   endOf: (partition: string) => Promise<number>;
   /** The node's memory budget, in bytes. It limits the partitions that clients create through this node. */
   memoryBytes: number;
 }
 
-/** Options of changes. */
+/** Options for creating or altering a topic. */
 export interface ChangeOptions {
-  /** Who creates a topic: see `createTopic` in metadata/command.ts. Default: the cluster itself. */
+  /** The user who creates the topic (see `createTopic` in metadata/command.ts). Default: the cluster. */
   owner?: string;
-  /** Only says whether it could be done. Default: false. */
+  /** Validates the request without applying it. Default: false. */
   validateOnly?: boolean;
-  /** The nodes of the partitions that are added. Default: the cluster chooses. */
+  /** Replica assignment of the added partitions. By default the cluster places them. */
   assigned?: Assignments | undefined;
 }
 
 /** Options of {@link TopicAdmin.register}. */
 export interface RegisterOptions extends Pick<ChangeOptions, "owner"> {
-  /** Called before the topic is created or changed. Throws if the caller may not do that. */
+  /** Called before the topic is created or altered. Throws if the caller is not authorized. */
   authorize?: (operation: "alter" | "create") => void;
 }
 
-/** One per node. */
+/** Validates topic changes and proposes them. The broker and topic imports call it. */
 export class TopicAdmin {
   readonly #parts: TopicAdminParts;
-  /** See {@link MS_PER_PARTITION}. */
+  /** Earliest time for the next large command. See {@link MS_PER_PARTITION}. */
   #busyUntilMs = -Infinity;
-  /** Partitions in commands of this node that are not applied yet. */
+  /** Number of partitions in this node's proposals that are not applied yet. */
   #proposed = 0;
 
   constructor(parts: TopicAdminParts) {
@@ -117,25 +117,25 @@ export class TopicAdmin {
   }
 
   /**
-   * Creates a topic, or changes the existing one: more partitions are added, and settings that can change are replaced.
-   * The others must agree.
+   * Creates a topic, or alters the existing one: it adds partitions and replaces mutable settings. Read-only settings
+   * must match.
    */
   async register(
     topic: string,
     { partitions, settings }: NewTopic = { partitions: null, settings: {} },
     { authorize, owner = "" }: RegisterOptions = {},
   ): Promise<void> {
-    // `propose` resolves when the command is applied here too, so the state is up to date in each round.
-    for (let known = await this.#asOfNow(topic);; known = this.#known(topic)) {
+    // `propose` resolves after the command is applied locally, so each iteration reads current metadata.
+    for (let known = await this.#refreshAndFind(topic);; known = this.#known(topic)) {
       if (known === undefined) {
         authorize?.("create");
-        // Another client may create it first, with other settings, or delete it again. So look at it once more.
+        // Another client may create it first with other settings, or delete it again, so check again.
         await this.#create(this.creation(topic, { owner, partitions: partitions ?? 1, settings }));
         continue;
       }
       mustAgree(known, settings);
       const count = partitions ?? known.partitions.length;
-      if (count < known.partitions.length) throw tooFew(known, count);
+      if (count < known.partitions.length) throw partitionCountError(known, count);
       if (count > known.partitions.length || changesSettings(settingsOf(known), settings)) {
         authorize?.("alter");
       }
@@ -146,13 +146,13 @@ export class TopicAdmin {
     }
   }
 
-  /** Creates a topic that doesn't exist, and returns it. @throws {TopicExistsError} */
+  /** Creates a topic and returns it. @throws {TopicExistsError} */
   async create(
     topic: string,
     { assigned, partitions, settings }: NewTopic,
     { owner = "", validateOnly = false }: ChangeOptions = {},
   ): Promise<TopicInfo> {
-    if (await this.#asOfNow(topic) !== undefined) throw new TopicExistsError(topic);
+    if (await this.#refreshAndFind(topic) !== undefined) throw new TopicExistsError(topic);
     this.#mustHaveNodes(Number(settings["replication.factor"] ?? 1));
     const command = this.creation(topic, {
       assigned,
@@ -169,21 +169,18 @@ export class TopicAdmin {
     await this.#create(command);
     const made = this.#known(topic);
     if (made === undefined) throw new UnknownTopicError(topic);
-    // Another client was faster. If it wants the same, nobody needs to know.
+    // Another client may have won the race. An identical topic counts as success.
     if (!isLike(made, command)) throw new TopicExistsError(topic);
     return made;
   }
 
-  /**
-   * Returns the topic; `undefined`: the cluster doesn't have it. `create`: creates it then, if the node's configuration
-   * allows it.
-   */
+  /** Returns the topic, or `undefined` if it doesn't exist. With `create`, auto-creates it if that is enabled. */
   async find(
     topic: string,
     { create = false, owner = "" } = {},
   ): Promise<TopicInfo | undefined> {
     if (isInternal(topic)) return undefined;
-    const known = this.#known(topic) ?? await this.#asOfNow(topic);
+    const known = this.#known(topic) ?? await this.#refreshAndFind(topic);
     const { defaults } = this.#parts;
     if (known !== undefined || !create || !defaults.get("autoCreateTopics")) return known;
     const partitions = defaults.get("numPartitions");
@@ -191,17 +188,17 @@ export class TopicAdmin {
     return this.#known(topic);
   }
 
-  /** Gives the topic more partitions. `count`: how many it has then. */
+  /** Increases the topic's partition count to `count`. */
   async addPartitions(
     topic: string,
     count: number,
     { assigned, validateOnly = false }: ChangeOptions = {},
   ): Promise<void> {
     const known = await this.#mustFind(topic);
-    if (count <= known.partitions.length) throw tooFew(known, count);
-    mustBePossible(count);
+    if (count <= known.partitions.length) throw partitionCountError(known, count);
+    mustBeValidPartitionCount(count);
     if (validateOnly) return this.#mustHaveCapacity(known, count - known.partitions.length);
-    // If another client adds some first, the command does nothing.
+    // The command has no effect if another client adds partitions first.
     for (let now: TopicInfo | undefined = known; now.partitions.length < count;) {
       await this.#add(now, count, assigned);
       now = this.#known(topic);
@@ -220,30 +217,30 @@ export class TopicAdmin {
     await this.#change(known, settings, options);
   }
 
-  /** Deletes the topic with its entries. Does nothing if it doesn't exist. */
+  /** Deletes the topic and its messages. Does nothing if it doesn't exist. */
   async delete(topic: string, topicId: string | null): Promise<void> {
-    const known = await this.#asOfNow(topic);
-    if (known === undefined || isInternal(topic) || !this.#isMeant(known, topicId)) return;
+    const known = await this.#refreshAndFind(topic);
+    if (known === undefined || isInternal(topic) || !this.#hasId(known, topicId)) return;
     await this.#propose({ kind: "deleteTopic", topic, topicEpoch: known.topicEpoch });
   }
 
-  /** Hides exactly what is before `offset`, at once. Returns the first offset that is left. */
+  /** Advances the log start offset to exactly `offset`, and returns the resulting log start offset. */
   async deleteRecords(name: string, offset: number): Promise<number> {
     const partition = await this.#mustFindPartition(name);
     if (offset > logStartOffsetOf(partition)) {
-      // ⛔ Nothing that isn't committed: what comes later would be hidden, too. What is in sealed segments is, so this makes
-      // room when all disks are full, and the partition has no leader that could say where it ends.
+      // ⛔ Never pass the high watermark, or future messages would be deleted too. Sealed segments are committed, so
+      // they need no query. That lets a user free space when all disks are full and the partition has no leader.
       const { baseOffset } = openSegmentOf(partition);
       const end = offset <= baseOffset ? baseOffset : await this.#parts.endOf(name);
       if (offset > end) {
-        const text = `${offset} is beyond ${end}, which is the next one to come in ${name}`;
+        const text = `offset ${offset} exceeds the high watermark ${end} of ${name}`;
         throw new OffsetOutOfRangeError(text);
       }
-      // If the partition was deleted meanwhile, the number of the segment says so.
+      // The segment number lets the state machine detect a concurrent deletion of the partition.
       const entry = segmentAt(partition, offset);
       const trim = { kind: "trimPartition" as const, partition: name, firstSegment: entry.number };
       await this.#propose({ ...trim, firstOffset: offset });
-      // The number of a folded range means fewer offsets after it was trimmed or unfolded.
+      // If a folded range was concurrently trimmed or unfolded, its number covers fewer offsets. Retry then.
       const now = this.#parts.metadata.state.partitions.get(name);
       const isShort = now?.topicEpoch === partition.topicEpoch && logStartOffsetOf(now) < offset;
       if (isFolded(entry) && isShort) return await this.deleteRecords(name, offset);
@@ -252,15 +249,15 @@ export class TopicAdmin {
   }
 
   /**
-   * Refuses more replicas than there are nodes, as Kafka does. `register` accepts them: the topic's segments have fewer
-   * until more nodes join.
+   * Rejects a replication factor above the number of nodes, as Kafka does. `register` accepts it: the topic's segments
+   * then have fewer replicas until more nodes join.
    */
   #mustHaveNodes(replicas: number): void {
     const nodes = this.#parts.metadata.state.nodes.size;
     if (replicas <= Math.max(1, nodes)) return;
     throw new InvalidReplicationFactorError(
-      `a topic can't have ${replicas} replicas on ${nodes} nodes: leave the number out, and ` +
-        `it gets more replicas when nodes join`,
+      `replication factor ${replicas} exceeds the number of nodes (${nodes}): omit it, and ` +
+        `the topic gains replicas as nodes join`,
     );
   }
 
@@ -268,25 +265,25 @@ export class TopicAdmin {
     return this.#parts.metadata.state.topics.get(topic);
   }
 
-  async #asOfNow(topic: string): Promise<TopicInfo | undefined> {
+  async #refreshAndFind(topic: string): Promise<TopicInfo | undefined> {
     await this.#parts.metadata.refresh();
     return this.#known(topic);
   }
 
   async #mustFind(topic: string): Promise<TopicInfo> {
-    const known = await this.#asOfNow(topic);
+    const known = await this.#refreshAndFind(topic);
     if (known === undefined || isInternal(topic)) throw new UnknownTopicError(topic);
     return known;
   }
 
   async #mustFindPartition(name: string): Promise<PartitionInfo> {
-    await this.#asOfNow(name);
+    await this.#refreshAndFind(name);
     const partition = this.#parts.metadata.state.partitions.get(name);
     if (partition === undefined || isInternal(name)) throw new UnknownTopicError(name);
     return partition;
   }
 
-  #isMeant(topic: TopicInfo, id: string | null): boolean {
+  #hasId(topic: TopicInfo, id: string | null): boolean {
     return id === null || this.#parts.topicIds.of(topic) === id;
   }
 
@@ -314,13 +311,13 @@ export class TopicAdmin {
     try {
       await this.#propose(command).finally(() => this.#proposed -= partitions);
     } catch (error) {
-      // Another client may have taken the room.
+      // Another client may have used up the capacity.
       if (error instanceof RejectedError) this.#mustHaveCapacity(topic, partitions);
       throw error;
     }
   }
 
-  /** The cluster's limit assumes 1 GiB. Nodes may have different budgets, so metadata can't check a lower one. */
+  /** The cluster-wide limit assumes 1 GiB. Memory budgets can differ by node, so each node enforces its lower limit. */
   #mustHaveMemory({ name, owner }: Pick<TopicInfo, "name" | "owner">, count: number): void {
     const { memoryBytes, metadata: { state: { queues, shares, users } } } = this.#parts;
     const max = partitionsMaxForMemory(memoryBytes);
@@ -332,8 +329,8 @@ export class TopicAdmin {
       (users.byName.get(owner)?.quota.partitions ?? null) !== null;
     if (count <= (hasOwnLimit ? max - total : capacityIn({ max, total, used }))) return;
     throw new ShareFullError(
-      `${name} can't get ${count} more partitions: the cluster has ${total}, this node's memory allows ${max}, ` +
-        "and a user has a share of that. Delete some, or raise --memory",
+      `cannot add ${count} partitions to ${name}: the cluster has ${total}, this node's memory allows ${max}, ` +
+        "and each user gets a fair share of that. Delete topics, or increase --memory",
     );
   }
 
@@ -347,12 +344,12 @@ export class TopicAdmin {
     return this.#parts.metadata.propose(command);
   }
 
-  /** The command that would create the topic. @throws if that isn't possible. */
+  /** Builds the command that creates the topic. Throws if the specification is invalid or exceeds a limit. */
   creation(
     topic: string,
     { assigned, isImport = false, owner, partitions, settings }: {
       assigned?: Assignments | undefined;
-      /** `settings` are all that an earlier topic had. */
+      /** Whether `settings` are the complete settings of a restored topic, so that no defaults apply. */
       isImport?: boolean;
       owner: string;
       partitions: number;
@@ -365,18 +362,18 @@ export class TopicAdmin {
     );
     if (!(replicationFactor >= 1 && replicationFactor <= REPLICATION_FACTOR_MAX)) {
       throw new InvalidReplicationFactorError(
-        `a topic has 1 to ${REPLICATION_FACTOR_MAX} replicas, not ${replicationFactor}`,
+        `invalid replication factor ${replicationFactor}: expected 1 to ${REPLICATION_FACTOR_MAX}`,
       );
     }
     // A restore must also work in a cluster with fewer nodes.
     if (!isImport) mustBeInSync(settings, metadata.state.replicasFor(replicationFactor));
-    mustBePossible(partitions);
+    mustBeValidPartitionCount(partitions);
     if (!isInternal(topic)) mustBeNameForAll(topic);
-    // Before the work: a client may ask again and again.
+    // Check before the costly placement, because a client may retry in a tight loop.
     this.#mustHaveCapacity({ name: topic, owner }, partitions);
-    // No default may delete what the cluster keeps for itself, or dead letters.
+    // A default retention must not delete from internal topics or dead-letter topics.
     const isOwn = isInternal(topic) || settings[TOPIC_SETTINGS.acceptsDeadLetters.name] === "true";
-    // ⛔ M10. In metadata "no limit" is the same as "not set", so a default retention would delete the restored copy.
+    // ⛔ M10. Metadata stores "no limit" as "not set", so a default retention would delete the restored messages.
     const inherited = isOwn || isImport ? {} : defaults.ofNewTopics;
     if (!isImport) mustBeConsistent(withSettings(inherited, settings));
     return {
@@ -393,7 +390,7 @@ export class TopicAdmin {
 
   async #add(topic: TopicInfo, count: number, assigned?: Assignments): Promise<void> {
     const { topicEpoch, name, replicationFactor, partitions: { length: from } } = topic;
-    mustBePossible(count);
+    mustBeValidPartitionCount(count);
     this.#mustHaveCapacity(topic, count - from);
     const partitions = this.#parts.placeFirst({
       assigned: assigned?.slice(from - count),
@@ -423,20 +420,20 @@ export class TopicAdmin {
   }
 }
 
-function tooFew({ name, partitions }: TopicInfo, count: number): InvalidPartitionsError {
+function partitionCountError({ name, partitions }: TopicInfo, count: number): InvalidPartitionsError {
   return new InvalidPartitionsError(
-    `topic ${name} has ${partitions.length} partitions: it can get more, but not ${count}`,
+    `topic ${name} has ${partitions.length} partitions: the count can only be increased, not set to ${count}`,
   );
 }
 
-function mustBePossible(partitions: number): void {
+function mustBeValidPartitionCount(partitions: number): void {
   if (partitions >= 1 && partitions <= PARTITIONS_MAX) return;
   throw new InvalidPartitionsError(
-    `a topic has 1 to ${PARTITIONS_MAX} partitions, not ${partitions}`,
+    `invalid partition count ${partitions}: expected 1 to ${PARTITIONS_MAX}`,
   );
 }
 
-/** Whether the topic is what the command would have made. */
+/** Whether the topic matches the specification in the command. */
 function isLike(topic: TopicInfo, command: CommandOf<"createTopic">): boolean {
   const textOf = (
     { durability, replicationFactor, settings, partitions }: TopicInfo | CommandOf<"createTopic">,
@@ -444,24 +441,24 @@ function isLike(topic: TopicInfo, command: CommandOf<"createTopic">): boolean {
   return textOf(topic) === textOf(command);
 }
 
-/** The topic in which Kafka keeps the offsets of groups. Its clients treat a topic of this name as one of the cluster. */
+/** Kafka's name for the offsets topic. Kafka clients treat a topic of this name as internal. */
 export const KAFKA_OFFSETS_TOPIC = "__consumer_offsets";
 
-/** Kafka's rule. */
+/** Kafka's rule for topic names. */
 const NAME = /^[A-Za-z0-9._-]{1,249}$/;
-/** Programs that read a URL take the first two for folders. */
+/** URL parsers treat "." and ".." as path segments. */
 const RESERVED: readonly string[] = [".", "..", KAFKA_OFFSETS_TOPIC];
 
-/** Whether clients of all protocols can use a topic of this name. Older versions created others, too. */
+/** Whether the topic name is valid in all protocols. Topics from older versions may have other names. */
 export function isNameForAll(name: string): boolean {
   return NAME.test(name) && !RESERVED.includes(name);
 }
 
-/** @throws {InvalidSettingError} */
+/** @throws {InvalidSettingError} unless the topic name is valid in all protocols. */
 export function mustBeNameForAll(name: string): void {
   if (isNameForAll(name)) return;
   const why = RESERVED.includes(name) ? "it is reserved" : `it has ${name.length} characters`;
   throw new InvalidSettingError(
-    `topic ${name} can't be created: ${why}. Choose 1 to 249 letters, digits, ".", "_" and "-"`,
+    `invalid topic name ${name}: ${why}. Use 1 to 249 letters, digits, ".", "_" and "-"`,
   );
 }

@@ -17,7 +17,7 @@ import type { NewTopic } from "./broker_types.ts";
 import { NodeSettings } from "./node_settings.ts";
 import { TopicAdmin } from "./topic_admin.ts";
 
-/** A node that applies each proposal at once. `before` runs right before the next one. */
+/** A node that applies each proposal immediately. `before` runs just before the next proposal. */
 function setUp({ autoCreatePartitions = 1, end = 10, memoryBytes = MEMORY_BYTES_DEFAULT } = {}) {
   const state = new MetadataState();
   const node = { before: () => {} };
@@ -54,7 +54,7 @@ const spec = (partitions: number | null, settings = {}): NewTopic => ({
   settings: { ...settings },
 });
 
-Deno.test("TopicAdmin.create() refuses more replicas than there are nodes, and register() doesn't", async () => {
+Deno.test("TopicAdmin.create() rejects more replicas than nodes, and register() accepts them", async () => {
   const { admin, state } = setUp();
   const copies = spec(1, { "replication.factor": "3" });
   await assert.rejects(admin.create("t", copies), InvalidReplicationFactorError);
@@ -62,7 +62,7 @@ Deno.test("TopicAdmin.create() refuses more replicas than there are nodes, and r
   assert.equal(state.topics.get("t")!.replicationFactor, 3);
 });
 
-Deno.test("TopicAdmin creates no topic that some clients can't use, but still changes an older one", async () => {
+Deno.test("TopicAdmin rejects invalid names for new topics, but alters existing topics with such names", async () => {
   const { admin, state } = setUp();
   for (const name of [".", "..", "__consumer_offsets", "a".repeat(250)]) {
     await assert.rejects(admin.register(name), InvalidSettingError);
@@ -86,7 +86,7 @@ Deno.test("TopicAdmin creates no topic that some clients can't use, but still ch
   assert.equal(state.topics.get("..")!.partitions.length, 2);
 });
 
-Deno.test("TopicAdmin.register() adds partitions later, and never takes any away", async () => {
+Deno.test("TopicAdmin.register() adds partitions, and never removes any", async () => {
   const { admin, proposed, state } = setUp();
   const count = () => state.topics.get("t")!.partitions.length;
   await admin.register("t");
@@ -99,7 +99,7 @@ Deno.test("TopicAdmin.register() adds partitions later, and never takes any away
   await assert.rejects(admin.register("t", spec(3)), InvalidPartitionsError);
 });
 
-Deno.test("TopicAdmin.register() adds partitions to the topic that took the name meanwhile", async () => {
+Deno.test("TopicAdmin.register() adds partitions to a topic that was concurrently re-created", async () => {
   const { admin, node, state } = setUp();
   await admin.register("t");
   node.before = () => {
@@ -109,7 +109,7 @@ Deno.test("TopicAdmin.register() adds partitions to the topic that took the name
   assert.deepEqual([...state.partitions.keys()], ["t", "t/1"]);
 });
 
-Deno.test("TopicAdmin.addPartitions() adds the rest if another client was faster", async () => {
+Deno.test("TopicAdmin.addPartitions() adds the remainder after a concurrent addition", async () => {
   const { admin, node, state } = setUp();
   await admin.register("t");
   const partitions = [{ leader: 1, replicas: [1] }];
@@ -124,7 +124,7 @@ Deno.test("TopicAdmin.addPartitions() adds the rest if another client was faster
   await assert.rejects(admin.addPartitions("t", 6), UnknownTopicError);
 });
 
-Deno.test("TopicAdmin.create() refuses topics that exist, and what can't be", async () => {
+Deno.test("TopicAdmin.create() rejects existing topics and invalid specifications", async () => {
   const { admin, node, state } = setUp({ autoCreatePartitions: 4 });
   const planned = await admin.create("t", spec(null), { validateOnly: true });
   assert.deepEqual([planned.partitions.length, state.topics.size], [4, 0]);
@@ -143,7 +143,7 @@ Deno.test("TopicAdmin.create() refuses topics that exist, and what can't be", as
   await assert.rejects(admin.create("t", spec(1)), TopicExistsError);
 });
 
-Deno.test("TopicAdmin.find() creates topics only if the node may, and no internal ones", async () => {
+Deno.test("TopicAdmin.find() auto-creates topics only if enabled, and never internal ones", async () => {
   const create = { create: true };
   assert.equal(
     (await setUp({ autoCreatePartitions: 3 }).admin.find("t", create))!.partitions.length,
@@ -154,7 +154,7 @@ Deno.test("TopicAdmin.find() creates topics only if the node may, and no interna
   assert.equal(await setUp().admin.find("$offsets", create), undefined);
 });
 
-Deno.test("TopicAdmin keeps the cluster's own topics from clients", async () => {
+Deno.test("TopicAdmin hides internal topics from clients", async () => {
   const { admin, proposed } = setUp();
   await admin.register("$offsets", spec(1));
   assert.equal(await admin.find("$offsets"), undefined);
@@ -165,7 +165,7 @@ Deno.test("TopicAdmin keeps the cluster's own topics from clients", async () => 
   assert.deepEqual(proposed, ["createTopic"]);
 });
 
-Deno.test("TopicAdmin.changeSettings() replaces only what is given", async () => {
+Deno.test("TopicAdmin.changeSettings() replaces only the given settings", async () => {
   const { admin, state } = setUp();
   await admin.register("t", spec(1, { "retention.ms": "5", "retention.bytes": "6" }));
   await admin.changeSettings("t", { "retention.ms": null, "segment.bytes": "1048576" });
@@ -174,7 +174,7 @@ Deno.test("TopicAdmin.changeSettings() replaces only what is given", async () =>
   await assert.rejects(admin.changeSettings("t", { fsync: "none" }), InvalidSettingError);
 });
 
-Deno.test("TopicAdmin.changeSettings() keeps what another client changes at the same moment", async () => {
+Deno.test("TopicAdmin.changeSettings() preserves a concurrent change", async () => {
   const { admin, node, state } = setUp();
   await admin.register("t", spec(1, { "retention.ms": "5", a: "1", b: "1" }));
   const { settings: before } = state.topics.get("t")!;
@@ -198,7 +198,7 @@ Deno.test("TopicAdmin.changeSettings() keeps what another client changes at the 
   });
 });
 
-Deno.test("TopicAdmin.deleteRecords() hides exactly what it names, and nothing that isn't committed", async () => {
+Deno.test("TopicAdmin.deleteRecords() deletes up to the exact offset, and never past the high watermark", async () => {
   const { admin, state } = setUp({ end: 10 });
   await admin.register("t", spec(2));
   assert.equal(await admin.deleteRecords("t/1", 7), 7);
@@ -207,7 +207,7 @@ Deno.test("TopicAdmin.deleteRecords() hides exactly what it names, and nothing t
   assert.deepEqual([...state.partitions.values()].map((one) => one.deleteRecordsOffset), [0, 7]);
 });
 
-Deno.test("TopicAdmin counts partitions for who creates a topic, and says so when the share is full", async () => {
+Deno.test("TopicAdmin charges partitions to the topic's creator, and reports an exhausted fair share", async () => {
   const { admin, clock, proposed, state } = setUp();
   const owner = "alice";
   for (let i = 0; i < 5; i++) await clock.settle(admin.create(`t${i}`, spec(10_000), { owner }));
@@ -227,7 +227,7 @@ Deno.test("TopicAdmin counts partitions for who creates a topic, and says so whe
   assert.equal(state.shares.usedBy("bob"), 2);
 });
 
-Deno.test("TopicAdmin leaves time between commands with many partitions, and small topics don't wait", async () => {
+Deno.test("TopicAdmin throttles commands with many partitions, but not small topics", async () => {
   const { admin, clock, state } = setUp();
   await admin.create("first", spec(5000));
   const next = admin.create("second", spec(5000));
@@ -237,7 +237,7 @@ Deno.test("TopicAdmin leaves time between commands with many partitions, and sma
   await clock.settle(next);
 });
 
-Deno.test("TopicAdmin.register() asks for the right to each change that it makes", async () => {
+Deno.test("TopicAdmin.register() authorizes each change that it makes", async () => {
   const { admin } = setUp();
   const asked: string[] = [];
   const register = (settings: Record<string, string>, partitions = 1) =>
@@ -258,6 +258,6 @@ Deno.test("TopicAdmin limits partitions by the node's memory, also for concurren
   await Promise.allSettled(Array.from({ length: 20 }, (_, i) => create(`m${i}`, "mallory")));
   for (let i = 20; i < 30; i++) await create(`m${i}`, "mallory").catch(() => {});
   assert.equal(state.partitions.size, 7200);
-  await assert.rejects(create("more", "mallory"), /memory allows 10922.*raise --memory/);
+  await assert.rejects(create("more", "mallory"), /memory allows 10922.*increase --memory/);
   await create("other", "alice");
 });

@@ -1,5 +1,5 @@
 /**
- * Describes a topic for clients: its settings, and the leader and the replicas of each partition. Pure.
+ * Pure functions that describe a topic for clients: its settings, and each partition's leader and replicas.
  *
  * @module
  */
@@ -13,10 +13,10 @@ import {
 import type { TopicDescription } from "./broker_types.ts";
 import { settingsOf } from "./topic_settings.ts";
 
-/** The nodes of the cluster. */
+/** The cluster membership in metadata. */
 export type ClusterNodes = Pick<MetadataState, "draining" | "expectedNodes" | "nodes">;
 
-/** What a description needs besides the topic. */
+/** Inputs of a description, besides the topic. */
 export interface TopicView {
   readonly state: ClusterNodes;
   readonly topicId: string;
@@ -25,7 +25,7 @@ export interface TopicView {
   readonly assumedLeader: number | null;
 }
 
-/** Returns the topic as clients see it. */
+/** Returns the client-facing description of a topic. */
 export function topicDescriptionOf(
   topic: TopicInfo,
   { assumedLeader, isUsable, state, topicId }: TopicView,
@@ -50,12 +50,12 @@ export function topicDescriptionOf(
 }
 
 /**
- * Returns the replica list that Kafka's clients see: the open segment's replicas, and a placeholder for each missing one.
+ * Returns the replica list for Kafka clients: the open segment's replicas, and a placeholder for each missing one.
  *
- * ⛔ The list doesn't shrink while a node is replaced. Tools take its length for the replication factor, and some
+ * ⛔ The list doesn't shrink while a node is replaced. Tools read its length as the replication factor, and some
  * re-create a topic whose factor differs from their configuration.
  *
- * An assigned partition keeps the client's order, because tools wait until they see exactly the list that they sent.
+ * An explicit assignment keeps its order, because tools wait until they read back exactly the list that they sent.
  */
 export function listedReplicasOf(partition: PartitionInfo, state: ClusterNodes): readonly number[] {
   const { draining, expectedNodes, nodes } = state;
@@ -67,7 +67,7 @@ export function listedReplicasOf(partition: PartitionInfo, state: ClusterNodes):
   if (replicas.length === count) return replicas;
   const listed = new Set(replicas);
   for (const id of nodes.keys()) if (listed.size < count && !draining.has(id)) listed.add(id);
-  // Metadata doesn't keep the ids of removed nodes. Clients treat an unknown id as a broker that is down.
+  // Metadata doesn't retain the ids of removed nodes. Clients treat an unknown id as a broker that is down.
   for (let id = 1; listed.size < count; id++) listed.add(id);
   return [...listed];
 }

@@ -1,12 +1,12 @@
 /**
- * Creates topics whose messages have given offsets, for `walrus restore --as`.
+ * Imports topics while preserving message offsets, for `walrus restore --as`.
  *
- * The node that is asked writes sealed segments of a topic that doesn't exist yet, with plain batches and gaps as compaction
- * does. One command then creates the topic with them, so clients see all of it or nothing. Repair copies the segments to
- * other nodes.
+ * The receiving node writes sealed segments for a topic that doesn't exist yet. They contain plain batches and gap
+ * records, like compacted segments. One metadata command then creates the topic, so it appears atomically. Repair
+ * replicates the segments to other nodes.
  *
- * ⛔ The logs of an import have a random generation. So they never have the name of a log of another import, or of a topic
- * that a client creates meanwhile.
+ * ⛔ The logs of an import have a random generation. Their names therefore never collide with those of another import,
+ * or of a topic that a client creates concurrently.
  *
  * @module
  */
@@ -35,19 +35,19 @@ import { openSegmentLog, parseSegmentLogName, wallStamp } from "../replication/m
 import type { NewTopic, Owned } from "./broker_types.ts";
 import type { TopicAdmin } from "./topic_admin.ts";
 
-/** Generations of imports are between this and its double. Compaction counts from 1. */
+/** Import generations range from this value to twice this value. Compaction generations start at 1. */
 const GENERATION_MIN = 2 ** 30;
-/** Imports of a node at the same time. */
+/** Maximum number of concurrent imports on a node. */
 const IMPORTS_MAX = 16;
-/** Segments of an import: they must fit into one command. */
+/** Maximum number of segments in an import. They must fit into one metadata command. */
 const SEGMENTS_MAX = 25_000;
 /** The highest offset of an import. Offsets are exact up to 2^53, so 2^52 more messages can follow. */
 const OFFSET_MAX = 2 ** 52;
-/** An import without a request for so long is deleted, milliseconds. */
+/** Idle timeout of an import, in milliseconds. */
 const IDLE_MS_MAX = 600_000;
 const RETRY_MS = 500;
 
-/** What imports need. */
+/** Dependencies of {@link TopicImports}. */
 export interface TopicImportsParts {
   readonly nodeId: number;
   readonly admin: Pick<TopicAdmin, "creation">;
@@ -56,11 +56,11 @@ export interface TopicImportsParts {
   readonly clock: Clock;
   readonly random: Random;
   readonly crc32c: Crc32c;
-  /** Of topics without a setting of their own. */
+  /** Default segment size, for topics without `segment.bytes`. */
   readonly segmentBytes: number;
 }
 
-/** Stored records without control records, and their place. Blanks and skipped offsets become gaps. */
+/** Log records to import, without control records. Gap records and skipped offsets become gaps. */
 export interface ImportedRecords {
   readonly partition: number;
   readonly offset: number;
@@ -74,15 +74,15 @@ interface Import {
   segmentCount: number;
   /** The partitions with a request in flight. */
   readonly appending: Set<number>;
-  /** `null`: it is being finished. */
+  /** The idle timer, or `null` once `finish` has started. */
   timer: Timer | null;
 }
 
-/** One per node. An import's id is its generation. */
+/** Owns the node's imports in progress. The HTTP API drives them. The id of an import is its generation. */
 export class TopicImports {
   readonly #parts: TopicImportsParts;
   readonly #imports: Map<number, Import> = new Map();
-  /** Logs of imports that an earlier process has written. */
+  /** Names of the import logs that existed at startup. */
   readonly #found: string[];
   #isStopped = false;
 
@@ -92,14 +92,14 @@ export class TopicImports {
       .filter((name) => (parseSegmentLogName(name)?.generation ?? 0) >= GENERATION_MIN);
   }
 
-  /** Returns the id. @throws {TopicExistsError | RejectedError} */
+  /** Starts an import and returns its id. @throws {TopicExistsError | RejectedError} */
   async begin(topic: string, spec: NewTopic, { owner = "" }: Owned = {}): Promise<number> {
     const { admin, clock, metadata, nodeId, random } = this.#parts;
     await metadata.refresh();
     if (metadata.state.topics.has(topic) || isInternal(topic)) throw new TopicExistsError(topic);
     if (this.#imports.size >= IMPORTS_MAX) {
       throw new RejectedError(
-        `node ${nodeId} has ${IMPORTS_MAX} imports: wait, or ask another one`,
+        `node ${nodeId} has reached its limit of ${IMPORTS_MAX} concurrent imports: retry later, or use another node`,
       );
     }
     const creation = admin.creation(topic, {
@@ -121,8 +121,8 @@ export class TopicImports {
   }
 
   /**
-   * Adds records behind those before. A partition begins at its first message and ends with its last one: clients would
-   * stand before a gap at the end. Without any message, it ends behind its last records. A failure ends the import.
+   * Appends records to a partition. The partition spans its first to its last message, because consumers would stall at
+   * a trailing gap. A partition without messages starts and ends after its last records. A failure aborts the import.
    *
    * @throws {RejectedError | DiskFullError}
    */
@@ -146,12 +146,12 @@ export class TopicImports {
     const { creation } = running, partition = running.partitions[index];
     const counts = countRecords(bytes);
     if (partition === undefined || counts === null) {
-      throw new RejectedError(`these are no records for a partition of ${creation.topic}`);
+      throw new RejectedError(`malformed records or unknown partition of ${creation.topic}`);
     }
     if (offset + counts.entryCount > OFFSET_MAX) {
       throw new RejectedError(`records at offset ${offset} end above the limit of ${OFFSET_MAX}`);
     }
-    // An empty request keeps the import alive, and may come at any time.
+    // An empty request is a keepalive, and is allowed at any time.
     if (counts.count > 0 && running.appending.has(index)) {
       throw new RejectedError(`partition ${index} has a request in flight: wait for its response`);
     }
@@ -175,7 +175,7 @@ export class TopicImports {
     }
   }
 
-  /** Creates the topic. @throws {RejectedError} */
+  /** Syncs the imported logs and creates the topic. @throws {RejectedError} */
   async finish(id: number): Promise<void> {
     const { clock, metadata, nodeId: node } = this.#parts;
     const running = this.#mustFind(id), { creation, nodeEpoch, partitions } = running;
@@ -200,7 +200,7 @@ export class TopicImports {
           )),
         })),
       };
-      // ⛔ Until the outcome is known: the logs may be deleted only if the command was refused.
+      // ⛔ Retry until the outcome is known. The logs may be deleted only if the command was rejected.
       while (!this.#isStopped) {
         try {
           await metadata.propose(command);
@@ -214,10 +214,10 @@ export class TopicImports {
       await this.#delete(id);
       throw error;
     }
-    throw new OutcomeUnknownError(`node ${node} has stopped: ${creation.topic} may exist, or not`);
+    throw new OutcomeUnknownError(`node ${node} stopped: check whether ${creation.topic} exists`);
   }
 
-  /** Deletes what unfinished imports of earlier processes have left. ⛔ Only when metadata has this node epoch. */
+  /** Deletes the logs of imports that a restart interrupted. ⛔ Call only after this node epoch is registered. */
   async deleteLeftovers(): Promise<void> {
     await Promise.all(this.#found.splice(0).map((name) => this.#deleteUnlessUsed(name)));
   }
@@ -231,7 +231,7 @@ export class TopicImports {
     const running = this.#imports.get(id);
     if (running !== undefined && running.timer !== null) return running;
     throw new RejectedError(
-      `node ${this.#parts.nodeId} has no import ${id}: begin again, and send all requests to one node`,
+      `import ${id} not found on node ${this.#parts.nodeId}: restart it, and send all requests to the same node`,
     );
   }
 
@@ -243,7 +243,7 @@ export class TopicImports {
     await Promise.all(logs.map(({ log }) => this.#deleteUnlessUsed(log.name)));
   }
 
-  /** If that fails, the next process tries again. */
+  /** Deletes a log that no topic references. After a failure, the next start retries. */
   async #deleteUnlessUsed(name: string): Promise<void> {
     const { metadata, store } = this.#parts;
     const { generation, partition } = parseSegmentLogName(name)!;
@@ -260,12 +260,12 @@ interface LogPart {
 }
 
 /**
- * Turns the records of a request into plain batches and gaps, for the partition's last log and for new ones. ⛔ A log
- * ends after {@link LOG_OFFSETS_MAX} offsets, also in the middle of a gap. Sets the partition's `baseOffset` until it
- * has a message.
+ * Converts the records of a request to plain batches and gap records, and splits them across the partition's last log
+ * and new logs. ⛔ A log ends after {@link LOG_OFFSETS_MAX} offsets, even within a gap. Updates the partition's
+ * `baseOffset` until its first message arrives.
  *
- * @param options.bytesMax A last log with this many payload bytes takes no further request.
- * @param options.logsLeft How many more logs the import may have.
+ * @param options.bytesMax Payload size at which the next request starts a new log.
+ * @param options.logsLeft Number of logs that the import can still create.
  * @throws {RejectedError}
  */
 function* splitIntoLogs(
@@ -283,17 +283,17 @@ function* splitIntoLogs(
   let part: LogPart = hasCapacity
     ? { ...newPart(), isNewLog: false, timestampMsMax: last.timestampMsMax }
     : newPart();
-  // Until its first message, a partition can begin anywhere.
+  // A partition without messages can start at any offset.
   let isEmpty = last === undefined;
   let end = logs.reduce((sum, { log }) => sum + log.endOffset, isEmpty ? 0 : partition.baseOffset);
   let logStart = hasCapacity ? end - last.log.endOffset : end;
   for (const reader = new RecordReader(bytes); reader.next(); offset += reader.offsets) {
     if (reader.isBlank) continue;
     const header = decodeBatchHeader(reader.payload());
-    const isRight = reader.isBatch && header.lastOffsetDelta + 1 === reader.offsets &&
+    const isValid = reader.isBatch && header.lastOffsetDelta + 1 === reader.offsets &&
       header.lengthBytes === reader.end - reader.start && !header.isControl &&
       isTimestamp(header.maxTimestampMs);
-    if (!isRight || offset < end) throw new RejectedError(`the batch at ${offset} doesn't fit`);
+    if (!isValid || offset < end) throw new RejectedError(`invalid record batch at ${offset}`);
     if (isEmpty) logStart = end = partition.baseOffset = offset;
     isEmpty = false;
     if (offset - end > logsLeft * LOG_OFFSETS_MAX) throw tooManySegments();
@@ -316,7 +316,7 @@ function* splitIntoLogs(
 
 function tooManySegments(): RejectedError {
   return new RejectedError(
-    `an import has at most ${SEGMENTS_MAX} segments of at most ${LOG_OFFSETS_MAX} offsets: ` +
-      `raise segment.bytes, or leave smaller gaps`,
+    `import exceeds the limit of ${SEGMENTS_MAX} segments of up to ${LOG_OFFSETS_MAX} offsets: ` +
+      `increase segment.bytes, or reduce the offset gaps`,
   );
 }

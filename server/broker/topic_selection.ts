@@ -1,22 +1,22 @@
 /**
- * Chooses a page of a long list of names, without sorting all of them.
+ * Selects one page from a large list of names without sorting the whole list.
  *
  * @module
  */
 
-/** Which topics. */
+/** Filter and page of a topic listing. */
 export interface TopicSelection {
-  /** Those whose names have this text in them. */
+  /** Substring that a name must contain. */
   readonly search: string;
-  /** Those whose names follow this one. */
+  /** Page cursor: only names that sort after it are returned. */
   readonly after: string;
-  /** At most so many. */
+  /** Maximum number of names to return. */
   readonly limit: number;
-  /** Default: all are. */
+  /** Authorization filter. By default all topics are visible. */
   readonly isVisible?: (topic: string) => boolean;
 }
 
-/** Returns the first names after `after`, and how many there are in all. `names` may have any order. */
+/** Returns the page and the total number of matches. `names` can be in any order. */
 export function selectNames(
   names: Iterable<string>,
   { after, isVisible = () => true, limit, search }: TopicSelection,

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { selectNames } from "./topic_selection.ts";
 
-Deno.test("selectNames() chooses what sorting all names would", () => {
+Deno.test("selectNames() returns the same page as a full sort", () => {
   const name = fc.string({ unit: fc.constantFrom("a", "b", "c"), minLength: 1, maxLength: 4 });
   fc.assert(fc.property(
     fc.uniqueArray(name, { maxLength: 60 }),

@@ -1,7 +1,7 @@
 /**
- * The rules for changing the settings of a topic. Their table is in `metadata/topic_settings.ts`.
+ * Validation of changes to topic settings. The settings are defined in `metadata/topic_settings.ts`.
  *
- * Metadata keeps `replication.factor` and `fsync` as fields of the topic. Requests and descriptions have them among the
+ * Metadata stores `replication.factor` and `fsync` as fields of the topic. Requests and descriptions list them with the
  * other settings.
  *
  * @module
@@ -23,8 +23,8 @@ export function mustBeInSync(requested: SettingChanges, replicas: number): void 
   const wanted = Number(requested[name] ?? 1), majority = majorityOf(replicas);
   if (wanted <= majority) return;
   throw new InvalidSettingError(
-    `${name}=${wanted} needs ${2 * wanted - 1} replicas, on as many nodes: a message is ` +
-      `acknowledged when a majority has it, ${majority} of ${replicas} replicas`,
+    `${name}=${wanted} requires ${2 * wanted - 1} replicas on as many nodes: the write quorum ` +
+      `is always a majority, here ${majority} of ${replicas} replicas`,
   );
 }
 
@@ -34,7 +34,7 @@ export function mustBeConsistent(settings: SettingValues): void {
   const max = valueOf(TOPIC_SETTINGS.compactionLagMsMax, settings);
   if (min <= max) return;
   throw new InvalidSettingError(
-    `min.compaction.lag.ms=${min} is above max.compaction.lag.ms=${max}: change one of them`,
+    `min.compaction.lag.ms=${min} exceeds max.compaction.lag.ms=${max}: change one of them`,
   );
 }
 
@@ -52,7 +52,7 @@ export function changesSettings(settings: SettingChanges, changes: SettingChange
   return JSON.stringify(before) !== JSON.stringify(after);
 }
 
-/** Returns all settings of a topic, as a request for an identical topic has them. */
+/** Returns all settings of a topic, in the form that a request to create an identical topic has. */
 export function settingsOf({ durability, replicationFactor, settings }: TopicInfo): SettingValues {
   const fsync = durability !== null && { fsync: DURABILITY.encode(durability) };
   return { ...settings, "replication.factor": `${replicationFactor}`, ...fsync };
@@ -66,7 +66,7 @@ export function mustAgree(topic: TopicInfo, requested: SettingChanges): void {
     if (wanted === null || wanted === has) continue;
     const text = `topic ${topic.name} exists with ${name}=${has ?? "(the nodes' default)"}`;
     const advice = name === "replication.factor"
-      ? ": walrus cli topics replication changes it"
+      ? ": change it with walrus cli topics replication"
       : "";
     throw new InvalidSettingError(`${text}, not ${name}=${wanted}${advice}`);
   }

@@ -11,12 +11,12 @@ const DEFAULTS = {
   "max.message.bytes": `${2 ** 23}`,
 };
 
-/** The request for these settings of Kafka. */
+/** Parses Kafka topic settings as a request would. */
 function kafka(entries: Record<string, string | null>) {
   return parseSettings(TOPIC_SETTINGS, Object.entries(entries));
 }
 
-Deno.test("mustAgree() accepts the settings that a topic has, and refuses others", () => {
+Deno.test("mustAgree() accepts a topic's current settings, and rejects different ones", () => {
   const topic = {
     name: "t",
     replicationFactor: 3,
@@ -54,7 +54,7 @@ Deno.test("describeSettings() reports values that can all be set again", () => {
   }
 });
 
-Deno.test("parseSettings() accepts what holds anyway, and refuses what would have no effect", () => {
+Deno.test("parseSettings() accepts values that match the fixed behavior, and rejects those without effect", () => {
   kafka({ "flush.ms": "12345678", "delete.retention.ms": "900", "min.insync.replicas": "2" });
   // Compacted topics often have these, and MirrorMaker copies them.
   kafka({ "min.cleanable.dirty.ratio": "0.01", "max.compaction.lag.ms": "86400000" });
@@ -70,19 +70,19 @@ Deno.test("parseSettings() accepts what holds anyway, and refuses what would hav
   ) assert.throws(() => kafka(entries), InvalidSettingError, JSON.stringify(entries));
 });
 
-Deno.test("parseSettings() takes any setting back to its default", () => {
+Deno.test("parseSettings() resets any setting to its default", () => {
   assert.deepEqual(kafka({ "remote.log.copy.disable": null }), {});
   assert.throws(() => kafka({ "remote.log.copy.disable": "true" }), InvalidSettingError);
 });
 
-Deno.test("parseSettings() tells Kafka's limits: -1 is none, 0 the smallest", () => {
+Deno.test("parseSettings() follows Kafka's limits: -1 is unlimited, and 0 is the minimum", () => {
   const changes = kafka({ "retention.ms": "-1", "retention.bytes": "0" });
   assert.deepEqual(changes, { "retention.ms": null, "retention.bytes": "1" });
   // Debezium creates its topic for the schema history with this.
   assert.deepEqual(kafka({ "retention.ms": "9223372036854775807" }), { "retention.ms": null });
 });
 
-Deno.test("parseSettings() takes no numbers for Kafka that are longer than any of Kafka's", () => {
+Deno.test("parseSettings() rejects numbers that are too large for Kafka", () => {
   const longest = "9223372036854775807";
   for (const name of ["flush.ms", "flush.messages", "segment.ms", "min.compaction.lag.ms"]) {
     kafka({ [name]: longest });
@@ -113,10 +113,10 @@ Deno.test("An empty cleanup.policy neither deletes nor compacts", () => {
   assert.deepEqual(retentionOf({ settings }), retentionOf({ settings: {} }));
 });
 
-Deno.test("mustBeConsistent() refuses a minimum compaction lag above the maximum", () => {
+Deno.test("mustBeConsistent() rejects a minimum compaction lag above the maximum", () => {
   mustBeConsistent({ "min.compaction.lag.ms": "5", "max.compaction.lag.ms": "5" });
   assert.throws(
     () => mustBeConsistent({ "min.compaction.lag.ms": "6", "max.compaction.lag.ms": "5" }),
-    /min.compaction.lag.ms=6 is above max.compaction.lag.ms=5/,
+    /min.compaction.lag.ms=6 exceeds max.compaction.lag.ms=5/,
   );
 });

@@ -1,5 +1,5 @@
 /**
- * Brokers for a node that can't serve clients, or only some requests.
+ * Broker implementations for a node that can serve no requests, or only local reads.
  *
  * @module
  */
@@ -9,20 +9,20 @@ import { ANSWERED } from "../replication/mod.ts";
 import type { Broker } from "./broker.ts";
 import type { PartitionChooser } from "./partition_chooser.ts";
 
-/** Refuses each request with the reason, while the node starts or stops. */
+/** Returns a broker that rejects every request with `reason`. A node uses it while it starts or stops. */
 export function unavailableBroker(reason: string): Broker {
   const error = new UnavailableError(reason);
-  return refusing<Broker>(error, {
+  return rejecting<Broker>(error, {
     isNotServing: true,
-    groups: refusing(error),
-    transactions: refusing(error),
-    transactionCalls: refusing(error),
-    tables: refusing(error),
-    imports: refusing(error),
-    queues: refusing(error),
-    users: refusing(error),
-    // The call that uses the partition refuses.
-    partitions: refusing<PartitionChooser>(error, {
+    groups: rejecting(error),
+    transactions: rejecting(error),
+    transactionCalls: rejecting(error),
+    tables: rejecting(error),
+    imports: rejecting(error),
+    queues: rejecting(error),
+    users: rejecting(error),
+    // Name resolution succeeds. The call that uses the partition fails.
+    partitions: rejecting<PartitionChooser>(error, {
       isKnown: () => true,
       allOf: (name) => Promise.resolve([name]),
       onlyOf: (name) => Promise.resolve(name),
@@ -30,7 +30,7 @@ export function unavailableBroker(reason: string): Broker {
       forKey: (name) => Promise.resolve(name),
     }),
     notReadyReason: () => reason,
-    // These have other ways to refuse.
+    // These calls must not throw synchronously.
     put: () => Promise.reject(error),
     maybePut: () => false,
     openAppends: () => ({
@@ -39,15 +39,15 @@ export function unavailableBroker(reason: string): Broker {
       postpone: () => () => {},
       startOffset: () => 0,
     }),
-    confirmLeadership: () => ANSWERED, // `emptyFetchFrom` says nothing that it could confirm
+    confirmLeadership: () => ANSWERED, // `emptyFetchFrom` returns nothing to confirm
     emptyFetchFrom: () => null,
     zoneFetch: () => null,
     growth: () => ({ done: Promise.resolve(), cancel: () => {} }),
   });
 }
 
-/** All calls throw the error, but those that are given. `authorizedBroker()` makes rejections of it where that is usual. */
-function refusing<Calls extends object>(error: Error, served: Partial<Calls> = {}): Calls {
+/** Makes every call except `served` throw `error`. For async calls, `authorizedBroker()` turns that into a rejection. */
+function rejecting<Calls extends object>(error: Error, served: Partial<Calls> = {}): Calls {
   const refuse = () => {
     throw error;
   };
@@ -56,7 +56,7 @@ function refusing<Calls extends object>(error: Error, served: Partial<Calls> = {
   }) as Calls;
 }
 
-/** What a node can do without its storage. With the reports, the console shows what is going on. */
+/** The calls that work after a storage failure. They include the reports, so that the console can show the failure. */
 const LOCAL_READS = [
   "allStatuses",
   "describeCluster",
@@ -76,17 +76,17 @@ const LOCAL_READS = [
 ] as const satisfies readonly (keyof Broker)[];
 
 /**
- * For a node whose storage has failed: it serves what it can read locally, and refuses everything else with the reason.
+ * Returns a broker for a node whose storage has failed. It serves local reads, and rejects other calls with `reason`.
  *
- * @param isAlone There is no other node that clients could use.
+ * @param isAlone Whether the cluster has no other node for clients to use.
  */
 export function localReadsOnlyBroker(
   broker: Broker,
   reason: string,
   { isAlone }: { isAlone: boolean },
 ): Broker {
-  const refusing = unavailableBroker(`${reason.replace(/\.$/, "")}; connect to another node`);
-  return Object.assign(refusing, {
+  const rejecting = unavailableBroker(`${reason.replace(/\.$/, "")}; connect to another node`);
+  return Object.assign(rejecting, {
     ...Object.fromEntries(LOCAL_READS.map((name) => [name, broker[name].bind(broker)])),
     isNotServing: !isAlone,
     partitions: broker.partitions,

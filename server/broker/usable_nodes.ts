@@ -1,9 +1,9 @@
 /**
- * Which nodes clients can use. Those that this node hears, and others that must be alive though it doesn't hear them:
+ * Determines which nodes to advertise to clients: the reachable ones, and unreachable ones that must be alive. Example:
  *
- * 1. A firewall cuts the connection of nodes 2 and 3. Node 1 and the clients still reach both.
- * 2. Node 3 goes on to lead its partitions, since the Raft leader hears it.
- * 3. Node 2 must not tell clients that these partitions have no leader: Kafka's clients would ask it again and again.
+ * 1. A firewall separates nodes 2 and 3. Node 1 and the clients still reach both.
+ * 2. Node 3 continues to lead its partitions, because the Raft leader has contact with it.
+ * 3. Node 2 must not report these partitions as leaderless. Kafka clients would keep polling it for metadata.
  *
  * @module
  */
@@ -12,23 +12,23 @@ import type { Clock } from "../../world/mod.ts";
 import { type MetadataState, openSegmentOf } from "../metadata/mod.ts";
 import { majorityOf } from "../../raft/mod.ts";
 
-/** How often all partitions are looked at, milliseconds. */
+/** Minimum interval between scans of all partitions, in milliseconds. */
 const CHECK_MS = 1000;
 
-/** What it needs to know. */
+/** Dependencies of {@link UsableNodes}. */
 export interface UsableNodesParts {
   readonly clock: Pick<Clock, "nowMs">;
   readonly metadata: { readonly state: Pick<MetadataState, "leads" | "partitions"> };
-  /** Whether this node hears it. */
+  /** Whether this node has recent contact with `node`. */
   readonly isLive: (node: number) => boolean;
-  /** Whether it has been silent for so long that others would have taken over from it, if they didn't hear it either. */
+  /** Whether `node` has been unreachable for so long that a failover would have happened if it were down. */
   readonly isLost: (node: number) => boolean;
 }
 
-/** One per node. */
+/** The set of nodes that the broker and the group coordinator advertise to clients. */
 export class UsableNodes {
   readonly #parts: UsableNodesParts;
-  /** Silent nodes that lead what others could have taken over. */
+  /** Unreachable nodes that still lead a partition whose other replicas could have failed over. */
   #leading: ReadonlySet<number> = new Set();
   #checkedMs = -Infinity;
 

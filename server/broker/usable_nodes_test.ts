@@ -4,7 +4,7 @@ import { LeaderCounts } from "../metadata/leader_counts.ts";
 import type { MetadataState } from "../metadata/mod.ts";
 import { UsableNodes } from "./usable_nodes.ts";
 
-Deno.test("UsableNodes has a silent node only if others could have taken over what it leads", () => {
+Deno.test("UsableNodes includes an unreachable node only if its partitions could have failed over", () => {
   let nowMs = 0;
   const leads = new LeaderCounts();
   const lead = (leader: number, replicas: number[]) => {
@@ -13,7 +13,7 @@ Deno.test("UsableNodes has a silent node only if others could have taken over wh
   };
   const state = fake<MetadataState>({
     leads,
-    // Nobody can take over from node 4: no other node has its messages.
+    // No failover from node 4 is possible, because it has the only replica.
     partitions: new Map([["a", lead(3, [1, 2, 3])], ["b", lead(4, [4])], [
       "c",
       lead(5, [1, 2, 5]),
@@ -27,7 +27,7 @@ Deno.test("UsableNodes has a silent node only if others could have taken over wh
     isLost: (node) => lost.includes(node),
   });
   const usable = () => [1, 2, 3, 4, 5, 6].filter((node) => nodes.has(node));
-  // Node 5 is silent for a moment only: others may be about to take over from it.
+  // Node 5 became unreachable only recently, so its failover may be imminent.
   assert.deepEqual(usable(), [1, 2, 3]);
   state.partitions.delete("a");
   nowMs = 1000;

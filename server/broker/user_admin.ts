@@ -1,5 +1,5 @@
 /**
- * Changes users and rights, by commands to the cluster's metadata. Who may do that is decided elsewhere.
+ * Changes users and ACLs by proposing metadata commands. `server/auth` authorizes the callers.
  *
  * @module
  */
@@ -18,31 +18,31 @@ import {
 } from "../common/mod.ts";
 import type { Metadata, ScramCredential, UserCommand, UserInfo } from "../metadata/mod.ts";
 
-/** Length of the secret that all nodes know. */
+/** Length of the cluster-wide secret in the user table, in bytes. */
 const SECRET_BYTES = 32;
 
-/** The longest salt. Kafka's clients make 26 bytes. Metadata keeps it, and each login sends it. */
+/** Maximum salt length, in bytes. Kafka clients use 26. Metadata stores the salt, and each login transmits it. */
 const SALT_BYTES_MAX = 256;
 
-/** How often a password may be hashed. ⛔ Each login does that, and a few of them would keep all others waiting. */
+/** Maximum SCRAM iteration count. ⛔ Each login pays this cost, and a few slow logins would block all others. */
 const ITERATIONS_MAX = 1_000_000;
 
-/** What is to be changed of a user. Missing fields stay. */
+/** A change to a user. Omitted fields are unchanged. */
 export interface UserChange {
   /** The new password. It replaces all credentials. */
   readonly password?: string;
-  /** Credentials that somebody else has derived, in place of a password. They replace all others. */
+  /** SCRAM credentials that the client derived, instead of a password. They replace all credentials. */
   readonly credentials?: readonly ScramCredential[];
   readonly quota?: Quota;
 }
 
-/** What the administration of users needs. */
+/** Dependencies of {@link UserAdmin}. */
 export interface UserAdminParts {
   readonly metadata: Pick<Metadata, "propose" | "refresh" | "state">;
   readonly random: Random;
 }
 
-/** One per node. */
+/** Validates and proposes changes to users and ACLs. The broker exposes it as `users`. */
 export class UserAdmin {
   readonly #parts: UserAdminParts;
 
@@ -50,7 +50,7 @@ export class UserAdmin {
     this.#parts = parts;
   }
 
-  /** All users, and all names that have rights. */
+  /** Lists all users, and all other principals that have ACLs. */
   async list(): Promise<readonly UserReport[]> {
     await this.#refresh();
     const { byName, rights } = this.#parts.metadata.state.users;
@@ -71,8 +71,8 @@ export class UserAdmin {
   }
 
   /**
-   * Creates or changes a user, and returns it: a caller who changes its own password can't ask afterwards.
-   * `mustBeNew`: refuses one that exists.
+   * Creates or alters a user. Returns the result, because a caller that changes its own password can't query it
+   * afterwards. `mustBeNew` rejects an existing user.
    *
    * @throws {RejectedError}
    */
@@ -84,17 +84,17 @@ export class UserAdmin {
     const limits = Object.values(quota ?? NO_QUOTA).filter((limit) => limit !== null);
     const wrong = limits.find((limit) => !Number.isSafeInteger(limit + 1) || limit < 1);
     if (wrong !== undefined) {
-      throw new InvalidSettingError(`a limit is a whole number from 1 on, not ${wrong}`);
+      throw new InvalidSettingError(`invalid quota ${wrong}: expected a positive integer`);
     }
     const salt = credentials?.find(({ salt }) => salt.length > SALT_BYTES_MAX)?.salt;
     if (salt !== undefined) {
-      const text = `a salt has at most ${SALT_BYTES_MAX} bytes, not ${salt.length}`;
+      const text = `salt of ${salt.length} bytes exceeds the limit of ${SALT_BYTES_MAX}`;
       throw new InvalidSettingError(text);
     }
     const invalidIterations = credentials?.map(({ iterations }) => iterations)
       .find((iterations) => iterations < 1 || iterations > ITERATIONS_MAX);
     if (invalidIterations !== undefined) {
-      const text = `a password is hashed 1 to ${ITERATIONS_MAX} times, not ${invalidIterations}`;
+      const text = `invalid iteration count ${invalidIterations}: expected 1 to ${ITERATIONS_MAX}`;
       throw new InvalidSettingError(text);
     }
     const derived = password === undefined ? credentials : await this.#derive(password);
@@ -103,7 +103,7 @@ export class UserAdmin {
     return this.#reportOf(name);
   }
 
-  /** Removes one credential. The user and its rights stay. @throws {RejectedError} if it has none. */
+  /** Removes one credential, and keeps the user and its ACLs. @throws {RejectedError} if there is no such credential. */
   async removeCredential(name: string, mechanism: ScramMechanism): Promise<void> {
     await this.#refresh();
     const known = this.#parts.metadata.state.users.byName.get(name);
@@ -114,12 +114,12 @@ export class UserAdmin {
     await this.#put(name, { credentials: left, expectedVersion: known.version });
   }
 
-  /** Removes a user with its rights. @throws {RejectedError} for the last one: then everybody would have access. */
+  /** Removes a user and its ACLs. @throws {RejectedError} for the last user, as that would disable authentication. */
   async remove(name: string): Promise<void> {
     await this.#refresh();
     const { byName, rights } = this.#parts.metadata.state.users;
     const wasThere = byName.has(name);
-    // A name can have rights without a user, for instance after a typing error.
+    // A principal can have ACLs without being a user, for example after a typo.
     const left = byName.has(name) ? undefined : rights.get(name);
     if (left === undefined) {
       const isGone = () => wasThere && this.#user(name) === undefined;
@@ -127,7 +127,7 @@ export class UserAdmin {
     } else await this.alterAcls(name, { remove: left });
   }
 
-  /** Grants and revokes rights of a name, which needn't be a user yet. `anonymous`: everybody, without a login. */
+  /** Adds and removes ACLs of a principal, which need not be a user yet. `anonymous` covers unauthenticated clients. */
   async alterAcls(
     name: string,
     { add = [], remove = [] }: { add?: readonly AclBinding[]; remove?: readonly AclBinding[] },
@@ -157,9 +157,9 @@ export class UserAdmin {
   }
 
   /**
-   * Proposes a command that is refused the second time. If a reply is lost, it is sent twice (`Metadata.propose`).
+   * Proposes a command that is rejected if applied twice. `Metadata.propose` resends it after a lost response.
    *
-   * @param isDone Whether the first one has had its effect.
+   * @param isDone Whether the first attempt has taken effect.
    */
   async #proposeOnce(command: UserCommand, isDone: () => boolean): Promise<void> {
     try {
@@ -171,7 +171,7 @@ export class UserAdmin {
 
   async #derive(password: string): Promise<ScramCredential[]> {
     if (password === "" || !isSaslText(password)) {
-      const text = "is empty, or has characters that not all clients send as the same bytes";
+      const text = "is empty, or contains characters that clients encode inconsistently";
       throw new RejectedError(`the password ${text}`);
     }
     const keys = await newScramKeys(password, (count) => this.#randomBytes(count));
@@ -191,7 +191,7 @@ export class UserAdmin {
   }
 }
 
-/** Whether the user has exactly these keys. They are made with a random salt, so nobody else makes the same. */
+/** Whether the user has exactly these keys. The salt is random, so a match proves that this request set them. */
 function hasKeys(user: UserInfo | undefined, credentials: readonly ScramCredential[]): boolean {
   const textOf = (all: readonly ScramCredential[]) =>
     all.map(({ storedKey }) => storedKey.toBase64()).join();

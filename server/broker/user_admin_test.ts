@@ -9,29 +9,29 @@ const READ_LOGS: AclBinding = {
   isPrefix: false,
 };
 
-Deno.test("UserAdmin.remove() also removes a name that has only rights, as after a typing error", async () => {
+Deno.test("UserAdmin.remove() removes a principal that has only ACLs, as after a typo", async () => {
   const { users } = memoryUsers(() => ({}));
   await users.put("alice", { password: "secret" });
   await users.alterAcls("alise", { add: [READ_LOGS] });
   await users.remove("alise");
   assert.deepEqual((await users.list()).map(({ name }) => name), ["alice"]);
-  await assert.rejects(users.remove("alise"), /there is no user alise/);
+  await assert.rejects(users.remove("alise"), /user alise does not exist/);
   await assert.rejects(users.remove("alice"), /the last user/);
 });
 
-Deno.test("UserAdmin adds and removes a user although the reply is lost, and it asks again", async () => {
+Deno.test("UserAdmin adds and removes a user when a lost response causes a retry", async () => {
   const { users } = memoryUsers(() => ({}), { isReplyLost: true });
   const add = (name: string) => users.put(name, { password: "secret" }, { mustBeNew: true });
   await add("alice");
   await add("bob");
-  await assert.rejects(add("bob"), /user bob exists already/);
+  await assert.rejects(add("bob"), /user bob already exists/);
   await users.removeCredential("bob", "SCRAM-SHA-256");
   await users.remove("bob");
   await assert.rejects(users.remove("bob"), /there is no user bob/);
   await assert.rejects(users.remove("alice"), /the last user/);
 });
 
-Deno.test("UserAdmin.put() refuses a salt that would fill metadata, and too many iterations", async () => {
+Deno.test("UserAdmin.put() rejects an oversized salt and too many iterations", async () => {
   const { users } = memoryUsers(() => ({}));
   const [key, mechanism] = [new Uint8Array(32), "SCRAM-SHA-256" as const];
   const put = (saltBytes: number, iterations = 4096) => {
@@ -43,18 +43,18 @@ Deno.test("UserAdmin.put() refuses a salt that would fill metadata, and too many
     };
     return users.put("alice", { credentials: [{ mechanism, ...keys }] });
   };
-  await assert.rejects(put(1_000_000), /a salt has at most 256 bytes/);
+  await assert.rejects(put(1_000_000), /salt of .* exceeds the limit of 256/);
   for (const wrong of [0, 2 ** 31]) {
-    await assert.rejects(put(16, wrong), /a password is hashed 1 to 1000000 times/);
+    await assert.rejects(put(16, wrong), /invalid iteration count .* 1 to 1000000/);
   }
   await put(256, 1_000_000);
 });
 
-Deno.test("UserAdmin.put() refuses a limit that isn't a number from 1 on", async () => {
+Deno.test("UserAdmin.put() rejects a quota that isn't a positive integer", async () => {
   const { users } = memoryUsers(() => ({}));
   for (const wrong of [0, -1, 0.5, NaN, 2 ** 53]) {
     const quota = { ...NO_QUOTA, inBytesPerSecond: wrong };
-    await assert.rejects(users.put("alice", { quota }), /a limit is a whole number from 1 on/);
+    await assert.rejects(users.put("alice", { quota }), /expected a positive integer/);
   }
   await users.put("alice", { quota: { ...NO_QUOTA, connections: 1 } });
 });

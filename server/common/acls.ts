@@ -1,34 +1,34 @@
 /**
- * Rights and quotas of users.
+ * Types for ACLs, quotas and user names.
  *
  * @module
  */
 
-/** What somebody may do. `read`, `write`, `delete` and `alter` include `describe`. */
+/** An ACL operation. `read`, `write`, `delete` and `alter` imply `describe`. */
 export type Operation = "read" | "write" | "create" | "delete" | "alter" | "describe";
 
-/** What a right is for. `transaction`: a transactional id. */
+/** An ACL resource type. `transaction` is a transactional id. */
 export type Resource = "topic" | "group" | "cluster" | "transaction";
 
-/** A permission. There are no prohibitions. */
+/** An ACL that allows an operation on a resource. There are no deny rules. */
 export interface AclBinding {
   readonly operation: Operation;
   readonly resource: Resource;
-  /** The topic's or group's name, or the transactional id; "" for the cluster. */
+  /** The topic name, group id or transactional id. Empty for the cluster. */
   readonly name: string;
-  /** Whether it is for all names that begin like this; "": for all. */
+  /** Whether `name` is a prefix pattern. The empty prefix matches all names. */
   readonly isPrefix: boolean;
 }
 
-/** What a user may use. `null`: no limit, or the user's share of what all have together. */
+/** A user's quotas. `null` means no limit, or the user's fair share of a resource with a global limit. */
 export interface Quota {
-  /** At each node, and so are the next two. */
+  /** The two byte rates and the connection count are enforced per node. */
   readonly inBytesPerSecond: number | null;
   readonly outBytesPerSecond: number | null;
   readonly connections: number | null;
-  /** Of all topics that the user creates. */
+  /** Maximum total number of partitions in the topics that the user creates. */
   readonly partitions: number | null;
-  /** Memory for its consumer groups and cursors, bytes. */
+  /** Maximum memory for the user's consumer groups and committed offsets, in bytes. */
   readonly groupBytes: number | null;
 }
 
@@ -41,7 +41,7 @@ export const NO_QUOTA: Quota = {
   groupBytes: null,
 };
 
-/** What may be done with a resource. Metadata stores an operation's place in this list. */
+/** All ACL operations. Metadata stores an operation as its index in this list. */
 export const OPERATIONS: readonly Operation[] = [
   "read",
   "write",
@@ -50,27 +50,27 @@ export const OPERATIONS: readonly Operation[] = [
   "alter",
   "describe",
 ];
-/** What there are rights for. Metadata stores a resource's place in this list. */
+/** All ACL resource types. Metadata stores a type as its index in this list. */
 export const RESOURCES: readonly Resource[] = ["topic", "group", "cluster", "transaction"];
-/** Everybody who hasn't logged in. What this name may do, all users may do, too. It can't be a user. */
+/** The principal of unauthenticated clients. Its ACLs also apply to all users. No user can have this name. */
 export const ANONYMOUS = "anonymous";
-/** For error messages. */
+/** The naming rule, for error messages. */
 export const USER_NAME_RULE =
-  `a user's name is 1 to 128 ASCII characters without spaces and ":", and begins with a letter, a digit or "_"`;
+  `a user name must have 1 to 128 ASCII characters, contain no spaces or ":", and start with a letter, a digit or "_"`;
 const USER_NAME = /^\w[!-9;-~]{0,127}$/;
 
-/** Whether a user can have this name. */
+/** Whether `name` is a valid user name. */
 export function isUserName(name: string): boolean {
   return USER_NAME.test(name) && name !== ANONYMOUS;
 }
 
-/** Returns rights as `walrus cli grant` takes them. All rights must be for the same resource. */
+/** Formats ACLs as arguments of `walrus cli grant`. All of them must be for the same resource. */
 export function aclsText(rights: readonly AclBinding[]): string {
   const operations = rights.map(({ operation }) => operation).join(",");
   return `${operations} ${resourceText(rights[0]!)}`;
 }
 
-/** Returns what a right is for: `topic logs*`, `group billing`, `cluster`. */
+/** Formats an ACL's resource pattern: `topic logs*`, `group billing` or `cluster`. */
 export function resourceText({ isPrefix, name, resource }: Omit<AclBinding, "operation">): string {
   return resource === "cluster" ? resource : `${resource} ${name}${isPrefix ? "*" : ""}`;
 }

@@ -1,10 +1,10 @@
 /**
- * The background jobs of a node: all work that no client waits for. A job records the outcome of each attempt here. This
- * module logs failures and recoveries, detects attempts that hang, and makes the report for the metrics and
- * `walrus cli check`.
+ * Health tracking for a node's background jobs, that is, all work that no client waits for. A job records the outcome
+ * of each attempt here. This module logs failures and recoveries, detects stalled attempts, and provides the status for
+ * the metrics and `walrus cli check`.
  *
- * A job may work on many *subjects*, such as partitions. Each subject fails and recovers independently, so a success for
- * one doesn't hide the failure of another. The subject "" is the job as a whole.
+ * A job may work on many *subjects*, such as partitions. Each subject fails and recovers independently, so a success
+ * for one does not mask the failure of another. The subject "" stands for the entire job.
  *
  * | state     | when                                                                       |
  * | --------- | -------------------------------------------------------------------------- |
@@ -18,60 +18,60 @@
 import { Backoff, type Clock, type Logger, ObjectStoreError, type Timer } from "../../world/mod.ts";
 import { counter, defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
 
-/** Longer than a failover or the restart of a node, milliseconds. */
+/** Default grace period, in milliseconds. It exceeds the duration of a failover or a node restart. */
 const GRACE_MS_DEFAULT = 60_000;
 const STALLED_AFTER_MS_DEFAULT = 600_000;
-/** Minimum time between two warnings about one job, milliseconds. ⛔ The log may be on the disk that is full. */
+/** Minimum interval between warnings about one job, in milliseconds. ⛔ The log may be on the disk that is full. */
 const WARNING_INTERVAL_MS = 300_000;
-/** The same after a recovery: a new problem is logged sooner. */
+/** Shorter minimum interval that applies after a recovery, so that a new problem is logged sooner. */
 const WARNING_INTERVAL_AFTER_RECOVERY_MS = 30_000;
 /** Maximum number of subjects whose failures a job tracks. Further failures are only counted. */
 const SUBJECTS_MAX = 20_000;
-/** Maximum length of an error in a report, characters. It may quote the response of another server. */
+/** Maximum length of a reported error, in characters. An error may quote another server's response. */
 const ERROR_LENGTH_MAX = 500;
 
-/** Describes a job. */
+/** The static description of a job. */
 export interface JobDefinition {
-  /** In kebab-case. It is a label in Prometheus, and has a row in "Background jobs" of spec/OPERATIONS.md. */
+  /** Name in kebab-case. It is a Prometheus label, and needs a row under "Background jobs" in spec/OPERATIONS.md. */
   readonly name: string;
-  /** The consequence while the job doesn't work, as a clause: "segments stay on the disks". It names no topic. */
+  /** The consequence of a failure, as a clause: "segments are not offloaded". It must not name a topic. */
   readonly impact: string;
   /** What the operator should do, as a sentence without the final period. */
   readonly advice: string;
-  /** Of the problem in `check`. All but `note` make `check` fail. Default: `warning`. */
+  /** Severity of a problem in `walrus cli check`, which fails for all but `note`. Default: `warning`. */
   readonly severity?: "error" | "warning" | "note";
-  /** Time that consecutive failures must span before the job is failing, milliseconds. 0: one failure. Default: 60 s. */
+  /** How long failures must persist before the job is `failing`, in milliseconds. 0: immediately. Default: 60 s. */
   readonly graceMs?: number;
-  /** Time without progress after which an attempt is stalled, milliseconds. Default: 10 minutes. */
+  /** Time without progress after which an attempt is stalled, in milliseconds. Default: 10 minutes. */
   readonly stalledAfterMs?: number;
 }
 
-/** A background job of a node. Counts begin with the node's start. Dates are milliseconds since 1970. */
+/** The status of a background job. Counters start at node startup. Timestamps are Unix time in milliseconds. */
 export interface BackgroundJobReport {
   name: string;
-  /** Transient failures leave a job `ok`. `stalled`: an attempt neither ends nor makes progress. */
+  /** Transient failures leave a job `ok`. A job is `stalled` if a running attempt makes no progress. */
   state: "ok" | "failing" | "stalled";
   successes: number;
   failures: number;
   lastSuccessMs: number | null;
   lastErrorMs: number | null;
-  /** It stays after the job has recovered. */
+  /** The last error. It is retained after the job recovers. */
   lastError: string | null;
   /** `null` while the job is `ok`. */
   problem: {
     severity: "error" | "warning" | "note";
     impact: string;
     advice: string;
-    /** Duration of the problem, milliseconds. */
+    /** Duration of the problem, in milliseconds. */
     forMs: number;
     /** Number of affected subjects, such as partitions. */
     subjects: number;
-    /** The error of the subject that began to fail first. */
+    /** The error of the subject that has been failing the longest. */
     error: string;
   } | null;
 }
 
-/** The consecutive failures of one subject. Times are those of `Clock.nowMs()`. */
+/** The consecutive failures of one subject. Times are from `Clock.nowMs()`. */
 export interface JobFailure {
   readonly count: number;
   readonly firstMs: number;
@@ -80,13 +80,13 @@ export interface JobFailure {
   readonly error: Error;
 }
 
-/** An attempt that is running. */
+/** An attempt in progress. */
 interface Attempt {
   readonly subject: string;
   progressMs: number;
 }
 
-/** What a job keeps when it is registered again. Times are those of `Clock.nowMs()`. */
+/** The state that survives when a job is registered again. Times are from `Clock.nowMs()`. */
 interface History {
   successes: number;
   failures: number;
@@ -95,13 +95,13 @@ interface History {
   warnedMs: number;
 }
 
-/** What jobs need of the world. */
+/** Dependencies of a job. */
 interface JobParts {
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** The registry of a node's jobs. The node owns it, and passes it to each part that works in the background. */
+/** The registry of a node's jobs. The node owns it, and passes it to each component that has background work. */
 export class BackgroundJobs {
   readonly #parts: JobParts;
   readonly #jobs: Map<string, { job: BackgroundJob; history: History }> = new Map();
@@ -109,20 +109,23 @@ export class BackgroundJobs {
     // The label is `name`, because Prometheus reserves `job`.
     defineRowMetrics({ rows: () => this.report, labels: ["name"] }, {
       walrus_background_job_failing: gauge(
-        "1 if the job fails persistently or is stalled. `walrus cli check` says why.",
+        "1 if the job is failing persistently or is stalled. Run `walrus cli check` for details.",
         (job) => job.state !== "ok",
       ),
       walrus_background_job_successes_total: counter(
-        "Successful attempts.",
+        "Number of successful attempts.",
         (job) => job.successes,
       ),
-      walrus_background_job_failures_total: counter("Failed attempts.", (job) => job.failures),
+      walrus_background_job_failures_total: counter(
+        "Number of failed attempts.",
+        (job) => job.failures,
+      ),
       walrus_background_job_last_success_timestamp_seconds: gauge(
-        "Last success, as Unix time. 0: none since the node's start.",
+        "Unix time of the last success, or 0 if there was none since the node started.",
         (job) => (job.lastSuccessMs ?? 0) / 1000,
       ),
       walrus_background_job_last_failure_timestamp_seconds: gauge(
-        "Last failure, as Unix time. 0: none since the node's start.",
+        "Unix time of the last failure, or 0 if there was none since the node started.",
         (job) => (job.lastErrorMs ?? 0) / 1000,
       ),
     }),
@@ -133,8 +136,8 @@ export class BackgroundJobs {
   }
 
   /**
-   * Adds a job. An earlier job of the same name is stopped, and the new one continues its counters. So a part that exists
-   * only while its node has a role registers its jobs in its constructor, and stops them when the role ends.
+   * Adds a job. An earlier job with the same name is stopped, and the new one inherits its counters. A component that
+   * exists only while the node has some role can thus register its jobs on creation, and stop them when the role ends.
    */
   register(definition: JobDefinition): BackgroundJob {
     const earlier = this.#jobs.get(definition.name);
@@ -146,7 +149,7 @@ export class BackgroundJobs {
     return job;
   }
 
-  /** Logs jobs that have stalled: such a job causes no event by itself. Housekeeping calls this periodically. */
+  /** Logs failing and stalled jobs. Housekeeping calls this periodically, because a stalled job triggers no event. */
   logProblems(): void {
     for (const { job } of this.#jobs.values()) job.logProblem();
   }
@@ -172,15 +175,15 @@ export class BackgroundJob {
   readonly #logger: Logger;
   readonly #history: History;
   readonly #failures: Map<string, JobFailure> = new Map();
-  /** The subjects in `#failures` whose grace period is over, in the order in which it ended. */
+  /** The subjects in `#failures` whose grace period has expired, in order of expiry. */
   readonly #failing: Set<string> = new Set();
   readonly #attempts: Set<Attempt> = new Set();
-  /** The attempts for the job as a whole. */
+  /** The attempts that cover the entire job (subject ""). */
   readonly #passes: Set<Attempt> = new Set();
-  /** When the first failure since the last success of any subject happened. It counts while `#failures` has entries. */
+  /** Time of the first failure since any subject last succeeded. Valid only while `#failures` is not empty. */
   #allFailSinceMs = Infinity;
   #timer: Timer | null = null;
-  /** The log has a warning without a matching line about the recovery. */
+  /** Whether a warning was logged and the recovery has not been logged yet. */
   #isWarned = false;
   #isStopped = false;
 
@@ -197,7 +200,7 @@ export class BackgroundJob {
     this.#history = parts.history;
   }
 
-  /** Runs `work` with {@link run} until {@link stop}, with a pause of `intervalMs` before each attempt. */
+  /** Runs `work` with {@link run} until {@link stop}, waiting `intervalMs` before each attempt. */
   every(intervalMs: number, work: () => unknown): void {
     if (this.#isStopped) return;
     this.#timer = this.#clock.after(intervalMs, async () => {
@@ -206,12 +209,12 @@ export class BackgroundJob {
     });
   }
 
-  /** Runs one attempt, and records its outcome. Attempts may overlap. Resolves with whether `work` has succeeded. */
+  /** Runs one attempt and records its outcome. Attempts may overlap. Resolves with whether `work` succeeded. */
   run(work: () => unknown, subject = ""): Promise<boolean> {
     return this.track((async () => await work())(), subject).then(() => true, () => false);
   }
 
-  /** Records the outcome of an attempt that has begun. Returns `work` itself, whose rejection the caller must handle. */
+  /** Records the outcome of an attempt in progress. Returns `work` itself, whose rejection the caller must handle. */
   track<T>(work: Promise<T>, subject = ""): Promise<T> {
     const attempt = { subject, progressMs: this.#clock.nowMs() };
     this.#attempts.add(attempt);
@@ -232,13 +235,13 @@ export class BackgroundJob {
     return this.#attempts.size > 0;
   }
 
-  /** Records that the running attempts are not stalled. Work that may take hours calls this after each step. */
+  /** Records progress for all running attempts, so they are not stalled. Long-running work calls it after each step. */
   progressed(): void {
     const nowMs = this.#clock.nowMs();
     for (const attempt of this.#attempts) attempt.progressMs = nowMs;
   }
 
-  /** Records a success. A pass over all subjects ("") doesn't count as one while a subject has a failure. */
+  /** Records a success. A pass over all subjects ("") is not counted as a success while any subject has a failure. */
   succeeded(subject = ""): void {
     if (this.#isStopped) return;
     this.#failures.delete(subject);
@@ -252,14 +255,14 @@ export class BackgroundJob {
     this.#maybeLogRecovery();
   }
 
-  /** Records a failure. It lasts until the subject succeeds or is forgotten. */
+  /** Records a failure. It persists until the subject succeeds or is removed. */
   failed(reason: unknown, subject = ""): void {
     if (this.#isStopped) return;
     const error = reason instanceof Error ? reason : new Error(`${reason}`);
     const nowMs = this.#clock.nowMs();
     this.#history.failures++;
     this.#history.lastError = { atMs: nowMs, subject, error };
-    // With thousands of subjects, the first retry may be hours away.
+    // Track failures across subjects too: with thousands of subjects, the first retry of one may be hours away.
     if (this.#failures.size === 0 || this.#allFailSinceMs > nowMs) this.#allFailSinceMs = nowMs;
     const { count = 0, firstMs = nowMs } = this.#failures.get(subject) ?? {};
     if (count > 0 || this.#failures.size < SUBJECTS_MAX) {
@@ -268,7 +271,7 @@ export class BackgroundJob {
       if (nowMs - sinceMs >= this.#definition.graceMs) this.#failing.add(subject);
     }
     if (subject !== "") this.#passProgressed();
-    this.#logger.log("debug", "an attempt of a background job failed", {
+    this.#logger.log("debug", "background job attempt failed", {
       job: this.#definition.name,
       subject: subject || undefined,
       reason: error.message,
@@ -276,12 +279,12 @@ export class BackgroundJob {
     this.logProblem();
   }
 
-  /** The failures of a subject since its last success; `undefined`: there are none. */
+  /** Returns a subject's failures since its last success, if any. */
   failureOf(subject = ""): JobFailure | undefined {
     return this.#failures.get(subject);
   }
 
-  /** The failure that makes the job failing; `undefined`: the job isn't failing. */
+  /** The failure that put the job into the `failing` state, if any. */
   get failure(): JobFailure | undefined {
     const [subject] = this.#failing;
     return subject === undefined ? undefined : this.#failures.get(subject);
@@ -297,14 +300,14 @@ export class BackgroundJob {
   ): boolean {
     const failure = this.#failures.get(subject);
     if (failure === undefined) return false;
-    // No jitter: the caller asks once in each step, and another result each time would be no backoff.
+    // No jitter: the caller polls on every step, and drawing a new delay each time would defeat the backoff.
     const backoff = new Backoff({ minMs: stepMs, maxMs: stepMs * 2 ** doublingsMax });
     return this.#clock.nowMs() < failure.lastMs + backoff.ceilingMs(failure.count) - stepMs;
   }
 
   /**
-   * Forgets the failures of subjects that need no further attempt: deleted partitions, or those that another node leads
-   * now. Without this they would be failing forever. The failure of the job as a whole stays.
+   * Clears the failures of subjects that need no further attempt, such as partitions that were deleted or have a new
+   * leader. Otherwise they would be reported as failing forever. A failure of the entire job is not cleared.
    */
   retain(isPending: (subject: string) => boolean): void {
     for (const subject of this.#failures.keys()) {
@@ -312,20 +315,20 @@ export class BackgroundJob {
     }
   }
 
-  /** The same for one subject. */
+  /** Clears the failures of one subject. */
   forget(subject: string): void {
     if (!this.#failures.delete(subject)) return;
     this.#failing.delete(subject);
     this.#maybeLogRecovery();
   }
 
-  /** Forgets all failures and running attempts. Call it when the node loses the role that the job needs. */
+  /** Clears all failures and running attempts. Call it when the node loses the role that the job needs. */
   reset(): void {
     this.#forgetAll();
     this.#maybeLogRecovery();
   }
 
-  /** Ends {@link every}, and ignores all later outcomes: work that is aborted has not failed. */
+  /** Stops {@link every} and ignores all later outcomes, because aborted work does not count as failed. */
   stop(): void {
     this.#isStopped = true;
     this.#timer?.cancel();
@@ -342,7 +345,7 @@ export class BackgroundJob {
     this.#history.warnedMs = nowMs;
     this.#isWarned = true;
     const { impact, name, severity } = this.#definition;
-    const message = `a background job is ${problem.state}: ${impact}`;
+    const message = `background job is ${problem.state}; ${impact}`;
     this.#logger.log(severity === "error" ? "error" : "warn", message, {
       job: name,
       subject: problem.subject || undefined,
@@ -369,7 +372,7 @@ export class BackgroundJob {
       problem: problem && {
         severity,
         impact,
-        // The store knows better what to change, for example its encryption.
+        // Prefer the object store's more specific advice, for example about its encryption settings.
         advice: (problem.error instanceof ObjectStoreError && problem.error.advice) || advice,
         forMs: Math.round(nowMs - problem.sinceMs),
         subjects: Math.max(1, this.#failing.size),
@@ -388,13 +391,13 @@ export class BackgroundJob {
     }
     if (this.#isStopped) return null;
     const limitMs = this.#clock.nowMs() - this.#definition.stalledAfterMs;
-    // The last one is the innermost: a subject says more than the pass that waits for it.
+    // Report the innermost (last) attempt: a subject is more specific than the pass that waits for it.
     const stalled = [...this.#attempts].findLast(({ progressMs }) => progressMs <= limitMs);
     if (stalled === undefined) return null;
     return { state: "stalled", subject: stalled.subject, sinceMs: stalled.progressMs };
   }
 
-  /** A pass over all subjects makes progress with each subject that ends. */
+  /** Each finished subject counts as progress for the passes over all subjects. */
   #passProgressed(): void {
     for (const pass of this.#passes) pass.progressMs = this.#clock.nowMs();
   }
@@ -402,7 +405,7 @@ export class BackgroundJob {
   #maybeLogRecovery(): void {
     if (!this.#isWarned || this.#isStopped || this.#problem() !== null) return;
     this.#isWarned = false;
-    this.#logger.log("info", "a background job has recovered", { job: this.#definition.name });
+    this.#logger.log("info", "background job recovered", { job: this.#definition.name });
   }
 
   #forgetAll(): void {
@@ -421,6 +424,6 @@ export function segmentSubject(
 }
 
 function errorText({ error, subject }: { subject: string; error?: Error }): string {
-  const message = error?.message.slice(0, ERROR_LENGTH_MAX) ?? "an attempt makes no progress";
+  const message = error?.message.slice(0, ERROR_LENGTH_MAX) ?? "the job is not making progress";
   return subject === "" ? message : `${subject}: ${message}`;
 }

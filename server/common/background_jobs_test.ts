@@ -36,15 +36,15 @@ Deno.test("BackgroundJob reports a persistent failure, limits its warnings, and 
   job.every(1000, () => assert.ok(!isBroken, "413"));
   await clock.runFor(7 * MINUTE_MS);
   assert.deepEqual([report().state, report().problem?.error], ["failing", "413"]);
-  const warning = "warn a background job is failing: the bucket grows";
+  const warning = "warn background job is failing; the bucket grows";
   assert.deepEqual(lines, [warning, warning]);
   isBroken = false;
   await clock.runFor(MINUTE_MS);
   assert.deepEqual([report().state, report().lastError], ["ok", "413"]);
-  assert.deepEqual(lines.slice(2), ["info a background job has recovered"]);
+  assert.deepEqual(lines.slice(2), ["info background job recovered"]);
 });
 
-Deno.test("BackgroundJob fails for one subject while others succeed, until that one is forgotten", async () => {
+Deno.test("BackgroundJob fails for one subject while others succeed, until that subject is removed", async () => {
   const { clock, job, report } = setUp();
   const partitions = new Set(["a", "b", "c"]);
   job.every(1000, async () => {
@@ -58,7 +58,7 @@ Deno.test("BackgroundJob fails for one subject while others succeed, until that 
   assert.equal(report().state, "ok");
 });
 
-Deno.test("BackgroundJob is stalled while an attempt makes no progress", async () => {
+Deno.test("BackgroundJob is stalled while the job is not making progress", async () => {
   const { clock, job, jobs, lines, report } = setUp({ stalledAfterMs: MINUTE_MS });
   job.run(async () => {
     for (let step = 0; step < 10; step++, job.progressed()) await sleep(clock, 0.5 * MINUTE_MS);
@@ -69,15 +69,15 @@ Deno.test("BackgroundJob is stalled while an attempt makes no progress", async (
   await job.run(() => {}, "b");
   await clock.runFor(0.2 * MINUTE_MS);
   jobs.logProblems();
-  assert.equal(report().problem?.error, "a: an attempt makes no progress");
+  assert.equal(report().problem?.error, "a: the job is not making progress");
   await clock.runFor(MINUTE_MS);
   assert.deepEqual(lines, [
-    "warn a background job is stalled: the bucket grows",
-    "info a background job has recovered",
+    "warn background job is stalled; the bucket grows",
+    "info background job recovered",
   ]);
 });
 
-Deno.test("BackgroundJob ignores attempts that end after reset() or stop()", async () => {
+Deno.test("BackgroundJob ignores attempts that finish after reset() or stop()", async () => {
   for (const end of ["reset", "stop"] as const) {
     const { clock, job, report } = setUp({ graceMs: 0 });
     job.failed(new Error("old"));
@@ -101,7 +101,7 @@ Deno.test("BackgroundJob.isBackingOff() doubles the backoff up to a limit", asyn
   assert.deepEqual(seconds, [1, 2, 3, 6, 13, 20]);
 });
 
-Deno.test("BackgroundJob fails if no subject succeeds, although none was retried yet", async () => {
+Deno.test("BackgroundJob fails if no subject succeeds, even before any is retried", async () => {
   const { clock, job, report } = setUp();
   for (let minute = 0; minute < 4; minute += 0.5) {
     assert.equal(report().state, minute <= 3 ? "ok" : "failing", `${minute}`);
@@ -112,7 +112,7 @@ Deno.test("BackgroundJob fails if no subject succeeds, although none was retried
   }
 });
 
-Deno.test("BackgroundJobs.register() stops an earlier job of the name, and keeps its counters", async () => {
+Deno.test("BackgroundJobs.register() stops an earlier job with the same name, and inherits its counters", async () => {
   const { clock, job, jobs, report } = setUp();
   job.every(1000, () => {});
   await clock.runFor(2000);

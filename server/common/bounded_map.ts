@@ -13,7 +13,7 @@ export class BoundedMap<Key, Value> extends Map<Key, Value> {
     this.#sizeMax = sizeMax;
   }
 
-  /** A known key keeps its age. */
+  /** Updating an existing key does not change its position in the eviction order. */
   override set(key: Key, value: Value): this {
     super.set(key, value);
     if (this.size > this.#sizeMax) this.delete(this.keys().next().value!);

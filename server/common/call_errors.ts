@@ -1,61 +1,61 @@
 /**
- * The errors of calls to other nodes. Each class says whether the call may have had an effect.
+ * RPC errors. Each class specifies whether the RPC may have taken effect.
  *
  * @module
  */
 
-/** No connection to the node: the call was certainly not sent. */
+/** There is no connection to the node. The request was not sent. */
 export class PeerUnavailableError extends Error {
   override readonly name = "PeerUnavailableError";
 }
 
-/** Too much is queued for the node: the call was certainly not sent. */
+/** The send queue for the node is full. The request was not sent. */
 export class OverloadedError extends Error {
   override readonly name = "OverloadedError";
 }
 
-/** The call is longer than a message can be: it was certainly not sent, and never can be. */
-export class CallTooLongError extends Error {
-  override readonly name = "CallTooLongError";
+/** The request exceeds the maximum message size. It was not sent, and a retry cannot succeed. */
+export class CallTooLargeError extends Error {
+  override readonly name = "CallTooLargeError";
 }
 
-/** No reply in time. The call may have had an effect, or may still have one. */
+/** The RPC timed out. It may have taken effect, or may still do so. */
 export class CallTimeoutError extends Error {
   override readonly name = "CallTimeoutError";
 }
 
-/** The connection ended before the reply came. The call may have had an effect. */
+/** The connection closed before the response arrived. The RPC may have taken effect. */
 export class ConnectionLostError extends Error {
   override readonly name = "ConnectionLostError";
 }
 
-/** Codes of refusals by this folder. Those of the parts start at {@link FIRST_OWN_CODE}. */
+/** Error codes of the RPC layer. Application codes start at {@link FIRST_APPLICATION_CODE}. */
 export const RpcCode = {
-  /** The handler failed unexpectedly: the call may have had an effect. */
+  /** The handler failed unexpectedly. The RPC may have taken effect. */
   internal: 0,
-  /** Too many calls of this connection are being handled: the handler did not get this one. */
+  /** The connection has too many requests in progress. The handler was not called. */
   overloaded: 1,
-  /** The node runs an older program, which lacks the method. */
+  /** The node runs an older version that lacks the method. */
   unknownMethod: 2,
 } as const;
-/** First code for the parts' own refusals. */
-export const FIRST_OWN_CODE = 16;
+/** The lowest application error code. */
+export const FIRST_APPLICATION_CODE = 16;
 
-/** Thrown by a handler to refuse a call. The caller gets a {@link RemoteError}. */
+/** Thrown by a handler to reject a request. The caller receives a {@link RemoteError}. */
 export class RpcRejection extends Error {
   override readonly name = "RpcRejection";
   constructor(
-    /** {@link FIRST_OWN_CODE} or more. */
+    /** An application code is at least {@link FIRST_APPLICATION_CODE}. */
     readonly code: number,
     message: string,
-    /** Data for programs, besides the code. */
+    /** Machine-readable details. */
     readonly detail: Uint8Array = new Uint8Array(0),
   ) {
     super(message);
   }
 }
 
-/** The other node's handler refused the call, or failed. */
+/** The remote handler rejected the request, or failed. */
 export class RemoteError extends Error {
   override readonly name = "RemoteError";
   constructor(readonly code: number, message: string, readonly detail: Uint8Array) {

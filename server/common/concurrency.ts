@@ -1,12 +1,12 @@
 /**
- * Limits on how much asynchronous work runs at a time.
+ * Concurrency limits for asynchronous work.
  *
  * @module
  */
 
 /**
- * Visits all items, at most `concurrency` at a time. After the first failure it begins no further visit, and throws that
- * error when the other visits have ended.
+ * Visits all items, at most `concurrency` at a time. After the first failure it starts no new visit, and throws that
+ * error once the visits in progress have finished.
  */
 export async function forEachConcurrently<T>(
   items: Iterable<T> | AsyncIterable<T>,
@@ -32,7 +32,7 @@ export async function forEachConcurrently<T>(
   if (errors.length > 0) throw errors[0];
 }
 
-/** Like {@link forEachConcurrently}, and returns the results in the order of the items. */
+/** Like {@link forEachConcurrently}, but returns the results in the order of the items. */
 export async function mapConcurrently<T, R>(
   items: readonly T[],
   map: (item: T) => Promise<R>,
@@ -47,7 +47,7 @@ export async function mapConcurrently<T, R>(
 export class SerialTasks {
   #last: Promise<unknown> = Promise.resolve();
 
-  /** Returns the result of `task`, which never begins before this call returns. */
+  /** Returns the result of `task`, which always starts asynchronously. */
   run<T>(task: () => Promise<T>): Promise<T> {
     const result = this.#last.then(task);
     this.#last = result.catch(() => {});

@@ -5,7 +5,7 @@ async function yieldTimes(count: number): Promise<void> {
   for (let left = count; left > 0; left--) await undefined;
 }
 
-Deno.test("mapConcurrently() keeps the order of the items, and the limit", async () => {
+Deno.test("mapConcurrently() preserves the order and respects the concurrency limit", async () => {
   let running = 0, runningMax = 0;
   const results = await mapConcurrently([50, 10, 30, 20], async (delay) => {
     runningMax = Math.max(runningMax, ++running);
@@ -17,7 +17,7 @@ Deno.test("mapConcurrently() keeps the order of the items, and the limit", async
   assert.equal(runningMax, 2);
 });
 
-Deno.test("forEachConcurrently() begins nothing after a failure, and awaits the other visits", async () => {
+Deno.test("forEachConcurrently() starts nothing after a failure, and awaits the visits in progress", async () => {
   const finished: number[] = [];
   const visit = async (item: number) => {
     if (item === 2) throw new Error("second");
@@ -28,7 +28,7 @@ Deno.test("forEachConcurrently() begins nothing after a failure, and awaits the 
   assert.deepEqual(finished, [1]);
 });
 
-Deno.test("SerialTasks.run() waits for the previous task, also if that fails", async () => {
+Deno.test("SerialTasks.run() waits for the previous task, even if it fails", async () => {
   const tasks = new SerialTasks(), order: string[] = [];
   const failed = tasks.run(async () => {
     await yieldTimes(20);

@@ -1,10 +1,10 @@
 /**
- * A node's configuration and the table of its settings, and the time limits and bounds that depend on each other.
+ * A node's configuration, the table of node settings, and the timeouts and limits that depend on each other.
  *
  * @module
  */
 
-// The command line loads this file for its flags, but not the whole storage engine.
+// The CLI loads this file for its flags, so it must not import the entire storage engine.
 import { DEFAULT_LIMITS, type StorageLimits } from "../../storage/layout/limits.ts";
 import { type Address, assert } from "../../world/mod.ts";
 import type { Passwords } from "./passwords.ts";
@@ -22,7 +22,7 @@ import {
 /** The decoded values of {@link NODE_SETTINGS}. */
 export type NodeSettingValues = ValuesOf<typeof NODE_SETTINGS>;
 
-/** The settings that the node's parts read from its configuration. They read the others from `NodeSettings`. */
+/** The settings that components read from `NodeConfig`. They read all others from `NodeSettings`. */
 type RequiredSetting =
   | "durability"
   | "maxFrameBytes"
@@ -32,72 +32,71 @@ type RequiredSetting =
   | "repairAfterMs"
   | "replicationFactor";
 
-/** Everything that `startNode` needs to know besides its world. It includes the static values of the node's settings. */
+/** The configuration that `startNode` takes along with its `World`. Includes the static values of node settings. */
 export interface NodeConfig
   extends
     Pick<NodeSettingValues, RequiredSetting>,
     Partial<Omit<NodeSettingValues, RequiredSetting>> {
-  /** 1 to 2^31 − 1, unique in the cluster. */
+  /** Node id, from 1 to 2^31 − 1. Unique in the cluster. */
   nodeId: number;
-  /** The address to listen on for other nodes. With port 0 the system chooses one. */
+  /** Listen address for inter-node traffic. Port 0 selects an ephemeral port. */
   raft: Address;
-  /** The host that other nodes connect to. It may differ from the one that is bound. */
+  /** The host advertised to other nodes. It may differ from the bound host. */
   raftAdvertiseHost: string;
   /**
-   * Where to listen for clients: one listener, or one for each network that clients are in. All nodes have them in the
-   * same order.
+   * The client listeners, one for each client network. All nodes must list them in the same order.
    */
   clients: readonly ClientListenerConfig[];
-  /** The data centre or rack that the node is in. Replicas are spread over zones. Default: none. */
+  /** The node's data center or rack. Replicas are spread across zones. Default: none. */
   zone?: string;
-  /** The machine that the node runs on. Replicas are spread over machines. Default: the node has one of its own. */
+  /** The node's host. Replicas are spread across hosts. Default: the node is assumed to have a dedicated host. */
   machine?: string;
-  /** Whether appends of text clients create topics, too. Otherwise only Kafka clients do. Default: false. */
+  /** Whether appends over the text protocol also auto-create topics. Default: false. */
   isAutoCreateForText?: boolean;
-  /** Any member of the cluster to join. `null`: an empty directory becomes a new cluster. */
+  /** Address of any member of the cluster to join. If `null`, an empty data directory bootstraps a new cluster. */
   join: Address | null;
   /**
-   * Further members, to ask in turn with that one. ⛔ Without `join`, a node with an empty disk creates a cluster only when
-   * most of them say that they have none: it may have lost the disk.
+   * Further members, tried round-robin with `join`. ⛔ Without `join`, a node with an empty disk bootstraps a cluster
+   * only if a majority of them report that they have none, because the node may have lost its disk.
    */
   otherMembers?: readonly Address[];
-  /** How long a node waits for calls from an existing cluster before it creates a new one, milliseconds. Default: 0. */
+  /** Time to wait for an existing cluster to connect before bootstrapping a new one, in milliseconds. Default: 0. */
   bootstrapWaitMs?: number;
-  /** A lower limit for segments that `PUT` appends to, as in the original Walrus. Default: none. */
+  /** A smaller message limit for segments that `PUT` appends to, as in the original Walrus. Default: none. */
   maxTextSegmentEntries?: number;
-  /** After so much silence of a leader, other nodes seal its segments, milliseconds. */
+  /** Time without contact with a leader after which other nodes seal its segments, in milliseconds. */
   failoverMs: number;
-  /** What the node does with the `objectStore` of its world. Default: it has none. */
+  /** Backup settings for `World.objectStore`. Default: no bucket. */
   bucket?: BucketConfig;
   /** Memory budget of the process, in bytes (memory_budget.ts). Default: 4 GiB. */
   memoryBytes?: number;
-  /** The passwords that clients and other nodes must give. They may change while the node runs. Default: none. */
+  /** The passwords that authenticate clients and other nodes. They can change at run time. Default: none. */
   passwords?: Passwords;
-  /** Whether the host is a proxy that may name its clients. Default: none is. */
+  /** Whether a host is a trusted proxy that may report its clients' addresses. Default: no host is trusted. */
   isProxy?: (host: string) => boolean;
   /** Lets a node with an empty disk join a cluster that has users (membership/cluster_keys.ts). Default: none. */
   joinToken?: string;
-  /** Returns the files of the web console. Called for the first browser. Default: there is no console. */
+  /** Loads the web console's files on the first request for them. Default: no console. */
   loadConsole?: () => Promise<ConsoleFiles>;
-  /** Whoever gives this token has full access at this node. It should be in the data directory only. Default: none. */
+  /** The owner token, which grants superuser access to this node. Store it only in the data directory. */
   localToken?: string;
-  /** Whether Prometheus needs no login. Default: it does, once there are users or a password. */
+  /** Whether metrics can be scraped without authentication. Default: only while there are no users or passwords. */
   hasPublicMetrics?: boolean;
-  /** For reports and handshakes. */
+  /** The software version, for status reports and handshakes. */
   version: string;
-  /** Bounds without a flag. Simulations make them so small that they reach each of them. */
+  /** Internal limits that have no flag. Simulations lower them so that each limit is reached. */
   bounds?: NodeBounds;
 }
 
 /** See {@link NodeConfig.bucket}. */
 export interface BucketConfig {
-  /** From one round of the backup to the next, milliseconds. */
+  /** Interval between backup cycles, in milliseconds. */
   everyMs: number;
-  /** How long the bucket keeps what was deleted in the cluster, milliseconds. */
+  /** How long the bucket retains data that was deleted in the cluster, in milliseconds. */
   keepMs: number;
 }
 
-/** The addresses at `--join`, without the node's own. */
+/** Returns the addresses given with `--join`, excluding the node's own. */
 export function membersOf({ join, otherMembers = [] }: NodeConfig): readonly Address[] {
   return join === null ? otherMembers : [join, ...otherMembers];
 }
@@ -105,174 +104,175 @@ export function membersOf({ join, otherMembers = [] }: NodeConfig): readonly Add
 /** The files of the web console by name, compressed with gzip. */
 export type ConsoleFiles = Readonly<Record<string, Uint8Array<ArrayBuffer>>>;
 
-/** An address for clients. */
+/** The addresses of a client listener. */
 export interface ClientListenerConfig {
-  /** The address to listen on. With port 0 the system chooses one. */
+  /** The listen address. Port 0 selects an ephemeral port. */
   listen: Address;
-  /** The address that clients are told. With port 0 it has the port that the node listens on. Default: `listen`. */
+  /** The address advertised to clients. Port 0 stands for the bound port. Default: `listen`. */
   advertised?: Address;
 }
 
-/** See {@link NodeConfig.bounds}. Missing ones have their defaults. */
+/** See {@link NodeConfig.bounds}. Omitted limits use their defaults. */
 export interface NodeBounds {
   storage?: Partial<StorageLimits>;
-  /** The store's disk reserve, bytes (storage/writing/reserve.ts). None if only `storage` is given. */
+  /** Reserved disk space, in bytes (storage/writing/reserve.ts). There is none if only `storage` is set. */
   reserve?: { bytes: number; aheadBytes: { min: number; max: number } };
-  /** Entries of the metadata log between two snapshots. */
+  /** Number of metadata log entries between snapshots. */
   raftSnapshotEntries?: number;
-  /** Bytes of records in one message to another replica. One long append may exceed it. */
+  /** Maximum size of the records in one replication message, in bytes. A single large append may exceed it. */
   messageBytes?: number;
-  /** After so many payload bytes a segment's log gets a new table of producers (leader/batch_appender.ts). */
+  /** Payload bytes between two producer tables in a segment's log (leader/batch_appender.ts). */
   producersEveryBytes?: number;
-  /** A longer append is sent before its predecessor is committed (partitions/append/partition_queue.ts). */
+  /** An append above this size is sent before its predecessor commits (partitions/append/partition_queue.ts). */
   earlyGroupBytes?: number;
-  /** How long the topic of cursors keeps tombstones, milliseconds. */
+  /** Retention of tombstones in the offsets topic, in milliseconds. */
   offsetTombstoneMs?: number;
-  /** Memory for the keys in a run of compaction, bytes. */
+  /** Memory for the keys of one compaction run, in bytes. */
   keyBytes?: number;
-  /** Memory for the keys of all tables, bytes. */
+  /** Memory for all key indexes, in bytes. */
   tableBytes?: number;
   lists?: ListBounds;
   bucket?: Partial<BucketBounds>;
   rebalance?: RebalanceBounds;
 }
 
-/** When sealed segments move for space (repair/rebalancer.ts). */
+/** Thresholds for moving sealed segments to balance disk usage (repair/rebalancer.ts). */
 export interface RebalanceBounds {
-  /** How long the nodes must have been the same, milliseconds. Default: `balanceAfterMs`. */
+  /** How long the set of nodes must have been stable, in milliseconds. Default: `balanceAfterMs`. */
   afterMs?: number;
-  /** A smaller difference between two nodes begins no moves, bytes. */
+  /** Minimum difference between two nodes that triggers a move, in bytes. */
   imbalanceBytesMin?: number;
 }
 
-/** The times and sizes of the backup (backup/backup.ts has their defaults). */
+/** Timeouts and size limits of the backup. backup/backup.ts has the defaults. */
 export interface BucketBounds {
-  /** ⛔ A longer round leaves no moment, milliseconds. The sweep relies on that. */
+  /** ⛔ A longer cycle (ms) writes no restore point. Bucket garbage collection relies on this. */
   readonly cycleMsMax: number;
   readonly sweepEveryMs: number;
-  /** After so long without an answer or upload of a partition, moments go on without it, milliseconds. */
+  /** Time without a response or upload from a partition after which restore points proceed without it (ms). */
   readonly silentMs: number;
-  /** Minimum size of a piece that gets its own object, in bytes. The daily rewrite has a lower limit (backup/uploads.ts). */
+  /** Minimum size of a chunk that gets its own object, in bytes. The daily rewrite uses less (backup/uploads.ts). */
   readonly pieceBytes: number;
-  /** A tail object that partitions share has about so many bytes at most. */
+  /** Approximate maximum size of a tail object that several partitions share, in bytes. */
   readonly sharedBytes: number;
   readonly blockBytes: number;
-  /** A round that would upload more sealed segments waits until fewer lack their objects. */
+  /** Maximum number of sealed segments that a cycle uploads. With a larger backlog, the cycle waits. */
   readonly sealedUploadsMax: number;
   /** Maximum number of objects whose records one verification reads. */
   readonly sampleObjectsMax: number;
-  /** A fold waits for this number of adjacent entries, unless they fill a manifest. At least 2. */
+  /** Minimum number of adjacent entries to fold, unless fewer fill a segment manifest. At least 2. */
   readonly foldEntriesMin: number;
   /** Maximum number of segments in a new manifest. */
   readonly manifestSegmentsMax: number;
 }
 
-/** The sizes of the lists in which queues keep delayed messages (queues/delay_lists.ts). */
+/** Size limits of the delay lists, in which queues store delayed messages (queues/delay_lists.ts). */
 export interface ListBounds {
-  /** More delayed messages than these become a list. */
+  /** Number of delayed messages above which they are written to a delay list. */
   readonly runsDelayed: number;
-  /** The longest control record of a list. */
+  /** Maximum size of a list's control record, in bytes. */
   readonly partBytes: number;
-  /** So many lists of a size become one: 2 to 36. */
+  /** Number of lists of similar size that are merged into one, from 2 to 36. */
   readonly merged: number;
 }
 
-/** Largest node id. */
+/** Maximum node id. */
 export const NODE_ID_MAX = 2 ** 31 - 1;
-/** Largest replication factor. */
+/** Maximum replication factor. */
 export const REPLICATION_FACTOR_MAX = 7;
-/** Partitions of a topic at most. */
+/** Maximum number of partitions per topic. */
 export const PARTITIONS_MAX = 10_000;
 /**
- * Upper bound of `maxFrameBytes`. Nodes pass on in one piece what a client sends in one piece
- * (replication/segment/whole_batch_read.ts). If it were too long for a message, its segment and all later ones could
- * never be sealed.
+ * Upper bound of `maxFrameBytes`. Nodes replicate a client's append as one unit
+ * (replication/segment/whole_batch_read.ts). If it did not fit in an inter-node message, its segment and all later ones
+ * could never be sealed.
  */
 export const MAX_FRAME_BYTES_MAX = 16 * 1024 * 1024;
-/** Payload bytes in the reply to one consume or fetch between nodes. */
+/** Maximum payload size of the response to one inter-node consume or fetch, in bytes. */
 export const READ_BYTES_MAX = 1024 * 1024;
 /**
- * Body of the longest message between nodes: the largest frame of a client, 16 MiB, and room for what a message adds, which
- * may include other records before it.
+ * Maximum body size of an inter-node message: the largest client frame (16 MiB), plus headroom for headers and for
+ * preceding records.
  */
 export const MAX_BODY_BYTES: number = 18 * 1024 * 1024;
-/** The bytes besides the records in a message between nodes: topic, positions, lengths. */
+/** Maximum overhead of an inter-node message for the topic, positions and lengths, in bytes. */
 const MESSAGE_HEAD_BYTES_MAX = 1024;
 /**
- * The longest append, bytes of packed records. A message to another node holds it, up to {@link READ_BYTES_MAX} of what is
- * before it, and the appends behind it that are in its last frame (replication/segment/whole_batch_read.ts).
+ * Maximum size of an append, in bytes of encoded records. One inter-node message must hold the append, up to
+ * {@link READ_BYTES_MAX} of preceding records, and the later appends that share its last frame
+ * (replication/segment/whole_batch_read.ts).
  */
 export const APPEND_BYTES_MAX: number = MAX_BODY_BYTES - READ_BYTES_MAX -
   DEFAULT_LIMITS.frameBytesTarget - MESSAGE_HEAD_BYTES_MAX;
-/** Default of `failoverMs`. Nodes send a heartbeat every 250 ms, so several of them fit in. */
+/** Default of `failoverMs`. It spans several heartbeats, which nodes send every 250 ms. */
 export const FAILOVER_MS_DEFAULT = 1000;
-/** `bootstrapWaitMs` on a network: a node that looks for another one calls it again within four seconds. */
+/** `bootstrapWaitMs` across hosts. Nodes retry a connection to an unreachable peer within four seconds. */
 export const BOOTSTRAP_WAIT_MS = 5000;
-/** `bootstrapWaitMs` on one machine, where nodes call each other much more often (`LOOPBACK_BACKOFF`). */
+/** `bootstrapWaitMs` on a single host, where nodes reconnect much more often (`LOOPBACK_BACKOFF`). */
 export const BOOTSTRAP_WAIT_LOOPBACK_MS = 500;
-/** How often an expired lease is checked, besides at changes of metadata, milliseconds (spec/DESIGN.md §6). */
+/** Interval for rechecking an expired lease, in milliseconds. Metadata changes also trigger a check. */
 export const LEASE_CHECK_MS = 100;
-/** How long a node may append after it last heard a Raft majority, milliseconds. */
+/** Duration of the leader lease after the last contact with a Raft quorum, in milliseconds. */
 export const LEASE_MS = 1500;
-/** How long a request may wait for a leader, a seal or a majority before it fails, milliseconds. */
+/** Maximum time that a request waits for a leader, a seal or a quorum, in milliseconds. */
 export const REQUEST_TIMEOUT_MS = 5000;
-/** How long another node may take to read or copy a whole segment, milliseconds. */
+/** Timeout for another node to read or copy a complete segment, in milliseconds. */
 export const COMPLETE_TIMEOUT_MS = 60_000;
-/** Graceful shutdown, step 1: how long the node waits until the others know that it stops, milliseconds. */
+/** Controlled shutdown, step 1: timeout for announcing the shutdown to other nodes, in milliseconds. */
 export const SET_AVAILABILITY_TIMEOUT_MS = 500;
-/** Step 2: how long it waits until its segments are handed over, milliseconds. */
+/** Step 2: timeout for transferring the leadership of segments, in milliseconds. */
 export const HANDOVER_TIMEOUT_MS = 2000;
-/** Step 3: how long it waits until another node leads Raft, milliseconds. */
+/** Step 3: timeout for transferring Raft leadership, in milliseconds. */
 export const TRANSFER_TIMEOUT_MS = 1000;
-/** Step 4: how long it waits for a pause in the requests of Kafka's producers, milliseconds. */
+/** Step 4: maximum wait for a gap between the requests of Kafka producers, in milliseconds. */
 export const CLIENT_DRAIN_TIMEOUT_MS = 200;
 /**
- * Then they get so long to connect elsewhere, milliseconds. This node's end gives the others work, which would delay their
- * first answers.
+ * Step 4, continued: time for those producers to reconnect to other nodes, in milliseconds. This node's exit adds load
+ * to the other nodes, which would delay their first responses.
  */
 export const CLIENTS_MOVE_MS = 100;
-/** Then: how long it waits until its clients have their responses, milliseconds. */
+/** Step 4, continued: timeout for sending the remaining responses to clients, in milliseconds. */
 export const DRAIN_TIMEOUT_MS = 1000;
-/** Step 5: how long it waits until segments that it got meanwhile are handed over, milliseconds. */
+/** Step 5: timeout for transferring segments that were assigned during the shutdown, in milliseconds. */
 export const LAST_HANDOVER_TIMEOUT_MS = 1000;
-/** Step 6: how long it waits until its last replies have arrived, milliseconds. */
+/** Step 6: timeout for delivering the last RPC responses, in milliseconds. */
 export const AWAIT_DRAINED_TIMEOUT_MS = 2000;
-/** Bound of all steps together. Many tools kill a process after ten seconds: this leaves two for the final writes. */
+/** Limit for the sum of all steps. Many supervisors kill a process after 10 s, which leaves 2 s for final writes. */
 const STOP_MS_MAX = 8000;
-/** Entries in the reply to one consume between nodes. */
+/** Maximum number of messages in the response to one inter-node consume. */
 export const CONSUME_ENTRIES_MAX = 4096;
 
 const INT_MAX = 2 ** 31 - 1;
 
 /**
- * The settings of nodes. `walrus serve` reads each from `--config` or its environment variable, and puts it into
- * {@link NodeConfig} under its key. Kafka's config APIs change those that are not read-only while the node runs.
+ * The node settings. `walrus serve` reads each from `--config` or its environment variable, and stores it under its key
+ * in {@link NodeConfig}. Kafka's config APIs can change a setting at run time unless it is read-only.
  */
 export const NODE_SETTINGS = defineSettings("node", {
   autoCreateTopics: {
     name: "auto.create.topics.enable",
     type: BOOLEAN,
     default: true,
-    description: "Whether a topic is created when a Kafka or HTTP client first uses it.",
+    description: "Whether to create a topic automatically when a Kafka or HTTP client first uses it.",
   },
   numPartitions: {
     name: "num.partitions",
     type: integer(1, PARTITIONS_MAX),
     default: 1,
-    description: "Default partition count of new topics.",
+    description: "Default number of partitions for new topics.",
     hasFlag: true,
   },
   replicationFactor: {
     name: "default.replication.factor",
     type: integer(1, REPLICATION_FACTOR_MAX),
     default: 3,
-    description: "Default replication factor of new topics.",
+    description: "Default replication factor for new topics.",
   },
   durability: {
     name: "fsync",
     type: DURABILITY,
     default: "each",
-    description: "When appends are synced: each, none or <n>ms.",
+    description: "When to fsync: each (every append), none (never) or <n>ms (at an interval).",
     isReadOnly: true,
     hasFlag: true,
   },
@@ -280,30 +280,30 @@ export const NODE_SETTINGS = defineSettings("node", {
     name: "socket.request.max.bytes",
     type: byteCount(1024, MAX_FRAME_BYTES_MAX),
     default: MAX_FRAME_BYTES_MAX,
-    description: "Maximum size of a client's request.",
+    description: "Maximum size of a client request.",
     isReadOnly: true,
   },
   maxSegmentBytes: {
     name: "max.segment.bytes",
     type: byteCount(1),
     default: 1024 ** 3,
-    description: "Size at which a segment is sealed, unless its topic has segment.bytes.",
+    description: "Size at which a segment is sealed, unless its topic sets segment.bytes.",
     isReadOnly: true,
   },
   maxSegmentEntries: {
     name: "max.segment.entries",
     type: integer(1),
-    // Compressed batches can have several entries in a byte. This keeps a segment well below 2^31 offsets.
+    // A compressed batch can hold several messages per byte. This default keeps a segment well below 2^31 offsets.
     default: 1_000_000_000,
     description:
-      "Message count at which a segment is sealed. Unless it is set, PUT seals at 1000000.",
+      "Number of messages at which a segment is sealed. If unset, PUT uses a limit of 1000000.",
     isReadOnly: true,
   },
   groupInitialDelayMs: {
     name: "group.initial.rebalance.delay.ms",
     type: milliseconds(0, INT_MAX),
     default: 3000,
-    description: "Time for which a new group waits for more members. With --dev: 0.",
+    description: "Time to wait for more members before a new group's first rebalance. 0 with --dev.",
   },
   transactionTimeoutMsMax: {
     name: "transaction.max.timeout.ms",
@@ -315,94 +315,94 @@ export const NODE_SETTINGS = defineSettings("node", {
     name: "monitor.check.ms",
     type: milliseconds(1),
     default: 10_000,
-    description: "Interval of the background checks, such as those for retention.",
+    description: "Interval between background checks, such as the retention check.",
     isReadOnly: true,
   },
   repairAfterMs: {
     name: "repair.after.ms",
     type: milliseconds(FAILOVER_MS_DEFAULT + 1),
-    // Long enough for a restart or an upgrade, which should not copy anything.
+    // Long enough that a restart or an upgrade does not trigger any copying.
     default: 60_000,
-    description: "Time for which a node must be unreachable before its replicas are re-created.",
+    description: "Time that a node must be unreachable before its replicas are re-created elsewhere.",
     isReadOnly: true,
   },
   balanceAfterMs: {
     name: "balance.after.ms",
     type: milliseconds(1),
-    // Longer than the pause between two nodes of a rolling restart.
+    // Longer than the interval between two nodes in a rolling restart.
     default: 120_000,
-    description: "Time since a node last started or stopped before leaders and segments move.",
+    description: "Delay after a node starts or stops before leaders and segments are rebalanced.",
     isReadOnly: true,
   },
   moveBytesPerSecond: {
     name: "segment.move.bytes.per.second",
     type: bytesPerSecond(0),
     default: 30_000_000,
-    description: "Maximum rate at which sealed segments move to the node. 0 disables moves.",
+    description: "Maximum rate for moving sealed segments to this node. 0 disables moves.",
   },
   compactionBytesPerSecond: {
     name: "log.cleaner.io.max.bytes.per.second",
     type: bytesPerSecond(0),
     default: 50_000_000,
-    description: "Maximum rate at which compaction reads. 0 disables compaction.",
+    description: "Maximum read rate of the log cleaner. 0 disables compaction.",
   },
   scrubBytesPerSecond: {
     name: "scrub.bytes.per.second",
     type: bytesPerSecond(-1),
     default: -1,
-    description: "Rate at which the scrub reads. -1: all data in 14 days. 0 disables the scrub.",
+    description: "Read rate of the scrub. -1 spreads a full scrub over 14 days. 0 disables it.",
     isReadOnly: true,
   },
   backupIntervalMs: {
     name: "backup.interval.ms",
     type: milliseconds(1000),
     default: 60_000,
-    description: "Interval between two backup cycles.",
+    description: "Interval between backup cycles.",
     isReadOnly: true,
   },
   backupRetentionMs: {
     name: "backup.retention.ms",
     type: milliseconds(0),
     default: 7 * 86_400_000,
-    description: "Time for which the bucket retains data that the cluster has deleted.",
+    description: "Time to retain data in the bucket after it is deleted from the cluster.",
     isReadOnly: true,
   },
   backupBytesPerSecond: {
     name: "backup.bytes.per.second",
     type: bytesPerSecond(0),
     default: 0,
-    description: "Maximum rate at which the node uploads to the bucket. 0: no limit.",
+    description: "Maximum rate of this node's uploads to the bucket. 0 means unlimited.",
     isReadOnly: true,
   },
 });
 
 /**
- * Asserts that the configuration is consistent. The command line has checked its flags before, so a failure is a bug.
+ * Asserts that the configuration is consistent. The CLI has already validated the flags, so a failure is a bug.
  */
 export function checkConfig(config: NodeConfig): void {
   assert(config.nodeId >= 1 && config.nodeId <= NODE_ID_MAX, "the node id is in range");
-  assert(config.clients.length >= 1, "a node listens for clients");
-  assert(config.maxSegmentEntries >= 1, "a segment holds at least one entry");
+  assert(config.clients.length >= 1, "a node has at least one client listener");
+  assert(config.maxSegmentEntries >= 1, "a segment holds at least one message");
   assert(config.replicationFactor >= 1, "a segment has at least one replica");
   assert(
     config.maxFrameBytes <= MAX_FRAME_BYTES_MAX,
-    "a client's frame fits into a message between nodes",
+    "a client frame fits in an inter-node message",
   );
   assert(
     MAX_FRAME_BYTES_MAX < APPEND_BYTES_MAX,
-    "a message to another node holds a client's frame",
+    "a client frame fits in an append",
   );
   assert(
     config.failoverMs < config.repairAfterMs,
-    "a leader is replaced before its replicas are copied",
+    "failover starts before repair",
   );
-  assert(LEASE_CHECK_MS < LEASE_MS, "a lease is checked more often than it expires");
+  assert(LEASE_CHECK_MS < LEASE_MS, "the lease check interval is shorter than the lease");
   assert(
     LEASE_MS < REQUEST_TIMEOUT_MS,
-    "a request lasts longer than the lease that it may wait for",
+    "the request timeout exceeds the lease duration",
   );
   const stopMs = SET_AVAILABILITY_TIMEOUT_MS + HANDOVER_TIMEOUT_MS + TRANSFER_TIMEOUT_MS +
     CLIENT_DRAIN_TIMEOUT_MS + CLIENTS_MOVE_MS + DRAIN_TIMEOUT_MS +
     LAST_HANDOVER_TIMEOUT_MS + AWAIT_DRAINED_TIMEOUT_MS;
-  assert(stopMs < STOP_MS_MAX, "a graceful shutdown ends before a supervisor kills the process");
+  assert(stopMs < STOP_MS_MAX, "a controlled shutdown ends before a supervisor kills the process");
 }

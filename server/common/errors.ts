@@ -1,13 +1,13 @@
 /**
- * The errors that callers handle: their classes, their stable codes, and the one table from codes to `ERR` texts.
+ * The errors that callers handle: their classes, their stable codes, and the mapping from codes to `ERR` messages.
  *
  * @module
  */
 
 import type { Resource } from "./acls.ts";
 import {
-  CallTooLongError,
-  FIRST_OWN_CODE,
+  CallTooLargeError,
+  FIRST_APPLICATION_CODE,
   RemoteError,
   RpcCode,
   RpcRejection,
@@ -19,209 +19,210 @@ import {
   TooLargeError,
 } from "../../storage/mod.ts";
 
-/** The topic doesn't exist, or has no such partition. */
+/** The topic or partition does not exist. */
 export class UnknownTopicError extends Error {
   override readonly name = "UnknownTopicError";
   /** @param topic Name of the topic or partition. */
   constructor(readonly topic: string) {
     const hint = topic.includes("/")
-      ? "there is no such topic, or it has fewer partitions"
-      : `walrus cli topics lists those that exist, walrus cli register ${topic} creates it`;
+      ? "the topic or partition does not exist"
+      : `list topics with "walrus cli topics", or create it with "walrus cli register ${topic}"`;
     super(`unknown topic ${topic}: ${hint}`);
   }
 }
 
-/** This node may not append to the segment now: it has no lease, doesn't lead the segment, or the segment is closed. */
+/** This node cannot append to the segment: it has no lease, is not the leader, or the segment is closed. */
 export class NotLeaderError extends Error {
   override readonly name = "NotLeaderError";
 }
 
-/** The segment is being sealed. The next one takes new entries. */
+/** The segment is being sealed. New messages go to the next segment. */
 export class SegmentClosedError extends Error {
   override readonly name = "SegmentClosedError";
 }
 
-/** No node could do it within the time limit. It was certainly not done. */
+/** No node could serve the request before the timeout. The request had no effect. */
 export class UnavailableError extends Error {
   override readonly name = "UnavailableError";
 }
 
-/** The request was forwarded, and no reply came: it may or may not have been done. */
+/** The request was forwarded, but no response arrived. It may or may not have taken effect. */
 export class OutcomeUnknownError extends Error {
   override readonly name = "OutcomeUnknownError";
 }
 
-/** An invalid setting, or one that differs from the existing topic's. */
+/** A setting is invalid, or conflicts with that of the existing topic. */
 export class InvalidSettingError extends Error {
   override readonly name = "InvalidSettingError";
 }
 
-/** A topic of this name exists already. */
+/** A topic with this name already exists. */
 export class TopicExistsError extends Error {
   override readonly name = "TopicExistsError";
   constructor(topic: string) {
-    super(`topic ${topic} exists already`);
+    super(`topic ${topic} already exists`);
   }
 }
 
-/** The number of partitions is impossible: too many, or fewer than there are. */
+/** The partition count exceeds the limit, or is below the topic's current count. */
 export class InvalidPartitionsError extends Error {
   override readonly name = "InvalidPartitionsError";
 }
 
-/** The caller's share of what all use together is full, or the whole. */
+/** The caller has exhausted its fair share of a resource, or the resource's global limit is reached. */
 export class ShareFullError extends Error {
   override readonly name = "ShareFullError";
 }
 
-/** The topic can't have so many replicas. */
+/** The replication factor is invalid. */
 export class InvalidReplicationFactorError extends Error {
   override readonly name = "InvalidReplicationFactorError";
 }
 
-/** A partition can't be assigned to these nodes. */
+/** The replica assignment of a partition is invalid. */
 export class InvalidAssignmentError extends Error {
   override readonly name = "InvalidAssignmentError";
 }
 
-/** A batch of an idempotent producer doesn't follow the one before it: one of them is missing. */
+/** An idempotent producer's batch has an unexpected sequence number, so an earlier batch is missing. */
 export class OutOfOrderSequenceError extends Error {
   override readonly name = "OutOfOrderSequenceError";
 }
 
-/** A newer epoch of the producer has taken over. */
+/** The producer was fenced by a newer producer epoch. */
 export class ProducerFencedError extends Error {
   override readonly name = "ProducerFencedError";
 }
 
-/** The producer's last transaction is still ending. The request can be repeated soon. */
+/** The producer's previous transaction is still completing. Retriable. */
 export class TransactionEndingError extends Error {
   override readonly name = "TransactionEndingError";
 }
 
-/** The request doesn't fit the state of the producer's transaction: for example, none is open. */
+/** The request is invalid in the current transaction state, for example because no transaction is open. */
 export class InvalidTransactionStateError extends Error {
   override readonly name = "InvalidTransactionStateError";
 }
 
-/** The transactional id is unknown, or has another producer id. */
+/** The transactional id is unknown, or maps to a different producer id. */
 export class UnknownProducerError extends Error {
   override readonly name = "UnknownProducerError";
 }
 
-/** A producer asks for a timeout of its transactions that isn't allowed. */
+/** The requested transaction timeout is out of range. */
 export class InvalidTimeoutError extends Error {
   override readonly name = "InvalidTimeoutError";
 }
 
-/** An open transaction may yet move the group. The request can be repeated. */
+/** An open transaction has a pending offset commit for the group. Retriable. */
 export class OffsetPendingError extends Error {
   override readonly name = "OffsetPendingError";
   constructor(group: string, partition: string) {
-    super(`an open transaction may move ${group} in ${partition}: try again when it has ended`);
+    super(
+      `group ${group} has a pending transactional offset for ${partition}: retry after the transaction completes`,
+    );
   }
 }
 
-/** The group isn't at the position that the request names. */
+/** The group's committed offset differs from the one that the request expects. */
 export class PositionMovedError extends Error {
   override readonly name = "PositionMovedError";
 }
 
-/** The topic has no queue of that name. */
+/** The topic has no queue with that name. */
 export class UnknownQueueError extends Error {
   override readonly name = "UnknownQueueError";
 }
 
-/** A client knows a leader epoch from before the topic was created again. */
+/** The client's leader epoch predates the re-creation of the topic. */
 export class FencedLeaderEpochError extends Error {
   override readonly name = "FencedLeaderEpochError";
 }
 
-/** There is no such leader epoch yet. */
+/** The client's leader epoch is newer than the current one. */
 export class UnknownLeaderEpochError extends Error {
   override readonly name = "UnknownLeaderEpochError";
 }
 
-/** The cluster has rejected this data directory for good. */
+/** The cluster has permanently rejected this data directory. */
 export class DirectoryRejectedError extends Error {
   override readonly name = "DirectoryRejectedError";
 }
 
-/** The topic has no entry at that offset, and never will. */
+/** The partition has no message at that offset, and never will. */
 export class OffsetOutOfRangeError extends Error {
   override readonly name = "OffsetOutOfRangeError";
 }
 
-/** The entry was trimmed, by a request or by the topic's retention. */
+/** The offset is below the log start offset. The message was deleted by a request or by retention. */
 export class TrimmedError extends OffsetOutOfRangeError {
   readonly firstOffset: number;
   constructor(entry: { topic: string; offset: number; firstOffset: number }) {
     super(
-      `offset ${entry.offset} of ${entry.topic} was trimmed: its first offset is ${entry.firstOffset}`,
+      `offset ${entry.offset} of ${entry.topic} is below the log start offset ${entry.firstOffset}`,
     );
     this.firstOffset = entry.firstOffset;
   }
 }
 
-/** The offset belongs to a deleted topic. Another topic has its name now. */
+/** The offset belongs to a deleted topic, and a new topic has the same name. */
 export class TopicRecreatedError extends OffsetOutOfRangeError {
   constructor(topic: string) {
-    // Clients recognize this error by its first words (client/errors.ts).
+    // Clients match on the prefix of this message (client/response_values.ts).
     super(
-      `topic re-created: topic ${topic} was deleted and created again, and its offsets start at 0 again: ` +
-        "list its offsets, and begin there",
+      `topic re-created: topic ${topic} was deleted and created again, so its offsets restart at 0: ` +
+        "reset the consumer's offsets",
     );
   }
 }
 
-/** Another node's replica has a corrupt frame at the position to read. */
+/** A remote replica has a corrupt frame at the requested position. */
 export class RemoteCorruptionError extends Error {
   override readonly name = "RemoteCorruptionError";
 }
 
 /**
- * A request that makes no sense in the present state. Metadata refuses a command, for instance because the state has
- * changed since it was proposed.
+ * The request is invalid in the current state. For example, the metadata state machine rejects a command because the
+ * state has changed since the command was proposed.
  */
 export class RejectedError extends Error {
   override readonly name: string = "RejectedError";
 
-  /** What another node gets besides the code and the message, as `RemoteError.detail`. */
+  /** Details that a remote caller receives as `RemoteError.detail`, along with the code and the message. */
   get rejectionDetail(): string {
     return "";
   }
 }
 
-/** The request is about one partition, and the topic has several. */
+/** The request needs a single partition, but names a topic that has several. */
 export class PartitionNeededError extends RejectedError {
   constructor(topic: string, partitions: number) {
-    // Clients recognize this error by its first words (client/errors.ts).
+    // Clients match on the prefix of this message (client/response_values.ts).
     super(
-      `partition needed: ${topic} has ${partitions} of them, from ${topic}/0 to ${topic}/${
+      `partition needed: topic ${topic} has ${partitions} partitions: specify one from ${topic}/0 to ${topic}/${
         partitions - 1
       }`,
     );
   }
 }
 
-/** The client must log in first, or its name or password is wrong. */
+/** The client has not authenticated, or its credentials are invalid. */
 export class UnauthenticatedError extends Error {
   override readonly name = "UnauthenticatedError";
 }
 
-/** The user has no right to do this. */
+/** The user is not authorized to perform the operation. */
 export class ForbiddenError extends Error {
   override readonly name = "ForbiddenError";
-  /** @param resource What the missing right is for. */
+  /** @param resource The resource type of the missing ACL. */
   constructor(readonly resource: Resource, message: string) {
     super(message);
   }
 }
 
 /**
- * Errors with their codes. A code means the same on all nodes and in all versions. `number` is what a reply between
- * nodes carries. `words` begin the message: clients of the text protocol match on them (client/errors.ts), and nodes
- * before protocol version 6 pass the text on to their clients.
+ * The error codes, which are stable across nodes and versions. `number` is the code in an RPC response. `words` is the
+ * message prefix, which clients of the text protocol match on (client/response_values.ts).
  */
 const ERRORS = ([
   [0, "refused", "", RejectedError],
@@ -233,12 +234,12 @@ const ERRORS = ([
   [6, "invalidSetting", "", InvalidSettingError],
   [7, "unavailable", "unavailable", UnavailableError],
   [8, "outcomeUnknown", "outcome unknown", OutcomeUnknownError],
-  // Must come before the class that it extends.
+  // Must precede the row of its base class.
   [13, "topicRecreated", "offset out of range", TopicRecreatedError],
   [9, "offsetOutOfRange", "offset out of range", OffsetOutOfRangeError],
   [10, "diskFull", "disk full", DiskFullError],
   [11, "storageFailed", "storage failed", StoreFailedError],
-  [12, "tooLarge", "too large", TooLargeError, CallTooLongError],
+  [12, "tooLarge", "too large", TooLargeError, CallTooLargeError],
   [14, "topicExists", "", TopicExistsError],
   [15, "invalidPartitions", "", InvalidPartitionsError],
   [16, "invalidReplicationFactor", "", InvalidReplicationFactorError],
@@ -258,36 +259,36 @@ const ERRORS = ([
   [31, "invalidAssignment", "", InvalidAssignmentError],
   [40, "unknownQueue", "", UnknownQueueError],
 ] as const).map(([number, code, words, ...types]) => ({
-  number: FIRST_OWN_CODE + number,
+  number: FIRST_APPLICATION_CODE + number,
   code,
   words,
   types: types as readonly (abstract new (...given: never[]) => Error)[],
 }));
 const INTERNAL = ERRORS[1]!;
 
-/** The stable code of an error, see `ERRORS`. */
+/** The stable code of an error. See `ERRORS`. */
 export type ErrorCode = typeof ERRORS[number]["code"];
 
-/** The error's code, also if it happened on another node. */
+/** Returns the code of a local or remote error. */
 export function errorCodeOf(error: unknown): ErrorCode {
   if (!(error instanceof RemoteError)) return rowOf(error).code;
   if (error.code === RpcCode.overloaded) return "unavailable";
   return (ERRORS.find(({ number }) => number === error.code) ?? INTERNAL).code;
 }
 
-/** The text after `ERR `: one line, without a stack trace. */
+/** Returns the message that follows `ERR `: one line, without a stack trace. */
 export function wireMessage(error: unknown): string {
   const message = (error instanceof Error ? error.message : String(error)).replace(/[\r\n]+/g, " ");
-  // The other node has put the words in front.
+  // The remote node has already added the prefix.
   if (error instanceof RemoteError) return message;
   const { words } = rowOf(error);
   return words === "" ? message : `${words}: ${message}`;
 }
 
-/** Converts an error for the reply to another node. */
+/** Converts an error for an RPC response. */
 export function rejectionOf(error: unknown): RpcRejection {
   if (error instanceof RpcRejection) return error;
-  // An error of a third node keeps its code.
+  // An error forwarded from a third node preserves its code.
   const number = error instanceof RemoteError ? error.code : rowOf(error).number;
   const detail = error instanceof RejectedError ? error.rejectionDetail : "";
   return new RpcRejection(number, wireMessage(error), new TextEncoder().encode(detail));

@@ -21,9 +21,9 @@ import {
   UnknownTopicError,
   wireMessage,
 } from "./errors.ts";
-import { CallTooLongError, RemoteError, RpcCode } from "../rpc/mod.ts";
+import { CallTooLargeError, RemoteError, RpcCode } from "../rpc/mod.ts";
 
-/** Errors with their codes, their numbers between nodes, and their `ERR` texts. None of these may ever change. */
+/** Errors with their codes, RPC numbers and `ERR` messages. Codes, numbers and message prefixes must never change. */
 const KNOWN = [
   [new RejectedError("no"), "refused", 16, "no"],
   [new Error("a\nb"), "internal", 17, "internal error: a b"],
@@ -37,12 +37,12 @@ const KNOWN = [
     new TrimmedError({ topic: "t", offset: 1, firstOffset: 2 }),
     "offsetOutOfRange",
     25,
-    /^offset out of range: offset 1 of t was trimmed/,
+    /^offset out of range: offset 1 of t is below the log start offset 2/,
   ],
   [new DiskFullError("x"), "diskFull", 26, "disk full: x"],
   [new TooLargeError("x"), "tooLarge", 28, "too large: x"],
-  [new CallTooLongError("x"), "tooLarge", 28, "too large: x"],
-  [new TopicExistsError("t"), "topicExists", 30, "topic t exists already"],
+  [new CallTooLargeError("x"), "tooLarge", 28, "too large: x"],
+  [new TopicExistsError("t"), "topicExists", 30, "topic t already exists"],
   [new InvalidPartitionsError("x"), "invalidPartitions", 31, "x"],
   [new InvalidReplicationFactorError("x"), "invalidReplicationFactor", 32, "x"],
   [new OutOfOrderSequenceError("x"), "outOfOrderSequence", 33, "x"],
@@ -53,7 +53,7 @@ const KNOWN = [
   [new ForbiddenError("topic", "x"), "forbidden", 39, "forbidden: x"],
 ] as const;
 
-Deno.test("An error keeps its code and text when nodes pass it on", () => {
+Deno.test("An error preserves its code and message when it is forwarded between nodes", () => {
   for (const [error, code, number, text] of KNOWN) {
     const refusal = rejectionOf(error);
     assert.equal(refusal.code, number);

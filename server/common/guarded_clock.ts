@@ -1,6 +1,6 @@
 /**
- * A clock for state that clients share, such as groups, transactions and queues. Requests shape that state, so a bug in
- * its timers must not end the process (spec/DECISIONS.md, 82). A failed `assert` still does.
+ * A clock for state that clients share, such as groups, transactions and queues. Client requests determine that state,
+ * so a bug in its timers must not crash the process. A failed `assert` still does.
  *
  * @module
  */
@@ -8,22 +8,22 @@
 import { Backoff, type Clock, type Random, type Scheduler, type Timer } from "../../world/mod.ts";
 import type { RequestBugs } from "./request_bugs.ts";
 
-/** Before a task that has thrown runs again. */
+/** Backoff before retrying a task that has thrown. */
 const BACKOFF = new Backoff({ minMs: 1000, maxMs: 60_000 });
 
-/** A node's clock also knows the dates of the other nodes. */
+/** A node's clock may also track the wall clocks of other nodes. */
 type DatedClock = Clock & { earliestWallMs?(): number };
 
 /**
- * Reports an exception in a timer as a bug, and runs the timer's task again: a task that has thrown has not set its next
- * timer, so leases and sessions would never expire. ⛔ Each task must check whether it is still due.
+ * Reports an exception in a timer task as a bug, and retries the task. A task that throws has not scheduled its next
+ * timer, so leases and sessions would otherwise never expire. ⛔ Each task must check whether it is still due.
  */
 export class GuardedClock implements Clock {
   readonly #clock: DatedClock;
   readonly #random: Random;
   readonly #report: (error: unknown) => void;
 
-  /** @param options.part Names the owner of the timers in the log. */
+  /** @param options.part The component that owns the timers, for the log. */
   constructor(
     clock: DatedClock,
     { bugs, part, random }: { bugs: Pick<RequestBugs, "report">; part: string; random: Random },

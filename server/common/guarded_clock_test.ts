@@ -14,7 +14,7 @@ function guarded() {
   };
 }
 
-Deno.test("GuardedClock reports a timer's exception, and repeats its task with a backoff", async () => {
+Deno.test("GuardedClock reports a timer's exception, and retries its task with a backoff", async () => {
   const { clock, guard, reported } = guarded();
   const startMs = clock.nowMs(), runsMs: number[] = [];
   guard.after(10, () => {
@@ -24,7 +24,7 @@ Deno.test("GuardedClock reports a timer's exception, and repeats its task with a
   assert.deepEqual([runsMs, reported.length], [[10, 1010, 3010], 2]);
 });
 
-Deno.test("GuardedClock doesn't repeat a task whose timer is cancelled", async () => {
+Deno.test("GuardedClock does not retry a task whose timer is cancelled", async () => {
   const { clock, guard, reported } = guarded();
   const timer = guard.after(10, () => assert.fail("bug"));
   await clock.runFor(500);
@@ -33,7 +33,7 @@ Deno.test("GuardedClock doesn't repeat a task whose timer is cancelled", async (
   assert.equal(reported.length, 1);
 });
 
-Deno.test("GuardedClock repeats a task whose promise rejects, unless its timer is cancelled meanwhile", async () => {
+Deno.test("GuardedClock retries a task whose promise rejects, unless its timer was cancelled", async () => {
   const { clock, guard, reported } = guarded(), runs = { after: 0, soon: 0, cancelled: 0 };
   const task = (name: keyof typeof runs) => async () => {
     await sleep(clock, 100);

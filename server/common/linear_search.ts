@@ -1,17 +1,17 @@
 /**
  * Substring search in linear time (Knuth, Morris and Pratt, 1977).
  *
- * ⛔ Use it wherever a client chooses both the text and the pattern. `String.includes()` and the naive search take time
- * in proportion to the product of their lengths: seconds for one message.
+ * ⛔ Use it wherever a client controls both the text and the pattern. In the worst case, `String.includes()` and a naive
+ * search take time proportional to the product of both lengths, which can be seconds for one message.
  *
  * @module
  */
 
-/** Length of the pattern's prefix that the runtime looks for. It is fast, and a short prefix keeps it linear. */
+/** Length of the pattern prefix that is passed to the fast native `indexOf`. A short prefix keeps it linear. */
 const PREFIX_CHARS = 4;
 
 /**
- * A prepared pattern, of bytes or of UTF-16 code units.
+ * A compiled pattern of bytes or UTF-16 code units.
  *
  * @example
  * ```ts

@@ -4,7 +4,7 @@ import { LinearSearch } from "./linear_search.ts";
 
 const text = (maxLength: number) => fc.string({ unit: fc.constantFrom("a", "a", "b"), maxLength });
 
-Deno.test("LinearSearch finds what String.includes() finds, also across chunks", () => {
+Deno.test("LinearSearch agrees with String.includes(), even across chunks", () => {
   const chunks = fc.array(text(20), { maxLength: 5 });
   fc.assert(
     fc.property(text(8), chunks, (pattern, chunks) => {
@@ -18,7 +18,7 @@ Deno.test("LinearSearch finds what String.includes() finds, also across chunks",
   );
 });
 
-Deno.test("LinearSearch reads each byte once, although the pattern almost fits everywhere", () => {
+Deno.test("LinearSearch reads each byte once, even with a near match at every position", () => {
   let reads = 0;
   const bytes = new Proxy({ length: 10_000 }, {
     get: (target, key) => key === "length" ? target.length : (reads++, 1),

@@ -1,13 +1,13 @@
 /**
- * Counts and logs wrong passwords, and delays further attempts, for each host separately.
+ * Login throttling: counts and logs failed logins, and delays further attempts, per client host.
  *
- * All connections of a host together can guess one user's password only about 20 times a second. Nobody else waits for
- * that: neither the user at other hosts, nor other users at this one.
+ * A host can try about 20 passwords per second for one user, across all of its connections. This limit affects neither
+ * the same user on other hosts nor other users on the same host.
  *
- * The user itself may be at this host, too: behind one router or load balancer, all clients have one address. ⛔ It can't be
- * told from those who guess before its password is checked. A right password that always got in would let them guess as fast
- * as they like: who isn't served was wrong. So while there are too many attempts, chance decides which ones are checked. Where
- * the user has logged in lately, more of them are.
+ * The legitimate user may share the attacker's address, for example behind NAT or a load balancer. ⛔ The two cannot be
+ * distinguished before the password is checked. If correct passwords bypassed the throttle, an attacker could guess at
+ * full speed by treating any delay as a failure. So while a host exceeds its rate, attempts are selected at random for
+ * checking. The rate is higher for a host from which the user has recently logged in.
  *
  * @module
  */
@@ -26,34 +26,34 @@ import { counter, defineMetrics, type Metrics } from "../metrics/mod.ts";
 import { UnavailableError } from "./errors.ts";
 import { BoundedMap } from "./bounded_map.ts";
 
-/** So many wrong passwords cause no delay: somebody mistyped, or the password has changed. */
-const FREE = 3;
-/** The delay after each further one. Its maximum is short, since other clients with the same address wait, too. */
+/** Number of failed logins that cause no delay. They allow for typos and changed passwords. */
+const FREE_FAILURES = 3;
+/** Delay after each further failure. The maximum is low, because other clients at the same address also wait. */
 const DELAY = new Backoff({ minMs: 50, maxMs: 1000 });
-/** A host without wrong passwords for so long is forgotten, milliseconds. */
-const MEMORY_MS = 60_000;
-/** Hosts that are remembered at most. */
+/** A host's failure count expires after this time without a failed login, in milliseconds. */
+const HOST_EXPIRY_MS = 60_000;
+/** Maximum number of tracked hosts. */
 const HOSTS_MAX = 1000;
-/** A host has a limited time to guess a user's password. Each wrong one takes so much of it, milliseconds. */
-const GUESS_MS = 50;
-/** The same, where the user has logged in lately. */
-const KNOWN_GUESS_MS = 10;
-/** How long ago "lately" is at most, milliseconds. */
+/** Cost of one failed login in the rate limit per host and user, in milliseconds. */
+const FAILURE_COST_MS = 50;
+/** The lower cost that applies if the user has recently logged in from the host. */
+const KNOWN_HOST_FAILURE_COST_MS = 10;
+/** How long a successful login counts as recent, in milliseconds. */
 const KNOWN_FOR_MS = 24 * 3_600_000;
 /**
- * A host may be ahead by so many guesses. Many clients may have an old password and try it again and again: those with the
- * new one must get in.
+ * Burst size of the rate limit, in failed logins. Many clients may keep retrying an old password, and clients with the
+ * new one must still be able to log in.
  */
-const AHEAD_GUESSES_MAX = 100;
-/** Whoever has waited for so long is refused, milliseconds. */
+const BURST_FAILURES_MAX = 100;
+/** Maximum time that an attempt waits before it is rejected, in milliseconds. */
 const WAIT_MS_MAX = 5000;
-/** Attempts that wait for one user at one host, at most. */
+/** Maximum number of waiting attempts per host and user. */
 const WAITING_MAX = 1000;
-/** Users that are remembered at most, each with a host. */
+/** Maximum number of tracked pairs of host and user. */
 const ATTEMPTS_MAX = 10_000;
-/** No user has a longer name. */
+/** Maximum length of a user name. */
 const NAME_CHARS_MAX = 128;
-/** Time between two log lines, milliseconds. */
+/** Minimum interval between log lines, in milliseconds. */
 const LOG_EVERY_MS = 10_000;
 
 interface Host {
@@ -63,23 +63,23 @@ interface Host {
 
 /** The attempts of one host to log in as one user. */
 interface Attempts {
-  /** Until when the guesses so far take. */
+  /** The time at which the cost of all failed logins so far is paid off. */
   untilMs: number;
-  /** When a password was right. */
+  /** Time of the last successful login. */
   lastLoginMs: number;
-  /** The oldest is the first. */
+  /** Throttled attempts, oldest first. */
   readonly waiting: { sinceMs: number; resolve: () => void; reject: (error: Error) => void }[];
   timer: Timer | null;
 }
 
-/** One per node, for all of its ports. */
+/** Throttles the logins on all of a node's listeners. The node owns one instance. */
 export class LoginThrottle {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #random: Pick<Random, "below">;
-  /** In the order of their last wrong password. */
+  /** Ordered by last failed login. */
   readonly #hosts = new BoundedMap<string, Host>(HOSTS_MAX);
-  /** By host and user. In the order of their last password. */
+  /** Keyed by host and user, and ordered by last attempt. */
   readonly #attempts = new BoundedMap<string, Attempts>(ATTEMPTS_MAX);
   #count = 0;
   #loggedCount = 0;
@@ -87,7 +87,7 @@ export class LoginThrottle {
   readonly metrics: Metrics = [
     defineMetrics({
       walrus_authentication_failures_total: counter(
-        "Failed authentications of clients and nodes.",
+        "Number of failed authentications by clients and nodes.",
         () => this.#count,
       ),
     }),
@@ -99,89 +99,89 @@ export class LoginThrottle {
     this.#random = parts.random;
   }
 
-  /** Wrong passwords since the process started. */
+  /** Number of failed logins since the process started. */
   get count(): number {
     return this.#count;
   }
 
   /**
-   * Resolves when this connection may give its password. Give `user` if many connections could guess at the same time.
+   * Resolves when this connection's password may be checked. Pass `user` to also apply the limit across connections.
    *
-   * @throws {UnavailableError} if they do, and it had no luck.
+   * @throws {UnavailableError} if the limit is exceeded and this attempt was not selected.
    */
   async delay(connection: Pick<Connection, "remote">, user?: string): Promise<void> {
     const host = networkOf(connection);
     const hostMs = this.#delayMsOf(host);
     const attempts = user === undefined ? undefined : this.#attempts.get(keyOf(host, user));
-    const mustWait = attempts !== undefined && this.#aheadMs(attempts) > 0;
+    const mustWait = attempts !== undefined && this.#excessMs(attempts) > 0;
     await Promise.all([
       hostMs > 0 ? sleep(this.#clock, hostMs) : null,
-      mustWait ? this.#turn(attempts, host) : null,
+      mustWait ? this.#enqueue(attempts, host) : null,
     ]);
   }
 
   #delayMsOf(name: string): number {
     const host = this.#hosts.get(name);
-    if (host === undefined || host.count <= FREE) return 0;
-    if (this.#clock.nowMs() - host.lastMs > MEMORY_MS) return 0;
-    return DELAY.ceilingMs(host.count - FREE);
+    if (host === undefined || host.count <= FREE_FAILURES) return 0;
+    if (this.#clock.nowMs() - host.lastMs > HOST_EXPIRY_MS) return 0;
+    return DELAY.ceilingMs(host.count - FREE_FAILURES);
   }
 
-  /** By how much the guesses so far are over what a host may do, milliseconds. */
-  #aheadMs(attempts: Attempts): number {
-    const ownMs = AHEAD_GUESSES_MAX * this.#guessMs(attempts);
-    return attempts.untilMs - this.#clock.nowMs() - ownMs;
+  /** How far the failed logins exceed the burst allowance, in milliseconds. */
+  #excessMs(attempts: Attempts): number {
+    const burstMs = BURST_FAILURES_MAX * this.#failureCostMs(attempts);
+    return attempts.untilMs - this.#clock.nowMs() - burstMs;
   }
 
-  #guessMs({ lastLoginMs }: Attempts): number {
-    return this.#clock.nowMs() - lastLoginMs < KNOWN_FOR_MS ? KNOWN_GUESS_MS : GUESS_MS;
+  #failureCostMs({ lastLoginMs }: Attempts): number {
+    return this.#clock.nowMs() - lastLoginMs < KNOWN_FOR_MS ? KNOWN_HOST_FAILURE_COST_MS : FAILURE_COST_MS;
   }
 
-  #turn(attempts: Attempts, host: string): Promise<void> {
+  #enqueue(attempts: Attempts, host: string): Promise<void> {
     const { waiting } = attempts;
     return new Promise((resolve, reject) => {
       waiting.push({ sinceMs: this.#clock.nowMs(), resolve, reject });
       if (waiting.length > WAITING_MAX) this.#take(attempts).reject(tooMany(host));
-      this.#armTurn(attempts, host);
+      this.#armTimer(attempts, host);
     });
   }
 
-  #armTurn(attempts: Attempts, host: string): void {
+  #armTimer(attempts: Attempts, host: string): void {
     const { waiting } = attempts;
     if (attempts.timer !== null || waiting.length === 0) return;
-    attempts.timer = this.#clock.after(this.#guessMs(attempts), () => {
+    attempts.timer = this.#clock.after(this.#failureCostMs(attempts), () => {
       attempts.timer = null;
       this.#take(attempts).resolve();
-      if (this.#aheadMs(attempts) <= 0) { for (const one of waiting.splice(0)) one.resolve(); }
+      if (this.#excessMs(attempts) <= 0) { for (const one of waiting.splice(0)) one.resolve(); }
       const lateMs = this.#clock.nowMs() - WAIT_MS_MAX;
       while (waiting.length > 0 && waiting[0]!.sinceMs <= lateMs) {
         waiting.shift()!.reject(tooMany(host));
       }
-      this.#armTurn(attempts, host);
+      this.#armTimer(attempts, host);
     });
   }
 
-  /** ⛔ Any of them: with an order, whoever has more connections could keep the others behind. */
+  /** ⛔ Picks at random. With a fixed order, an attacker with many connections could starve other clients. */
   #take({ waiting }: Attempts): Attempts["waiting"][number] {
     return waiting.splice(this.#random.below(waiting.length), 1)[0]!;
   }
 
-  /** Remembers that a user has logged in from there. */
+  /** Records a successful login from the connection's host. */
   recordLoginSuccess(connection: Pick<Connection, "remote">, user: string): void {
     this.#attemptsOf(networkOf(connection), user).lastLoginMs = this.#clock.nowMs();
   }
 
-  /** Counts a wrong password. */
-  note(connection: Pick<Connection, "remote">, user?: string): void {
+  /** Records a failed login. */
+  recordFailure(connection: Pick<Connection, "remote">, user?: string): void {
     this.#count++;
     const name = networkOf(connection);
     const nowMs = this.#clock.nowMs();
     if (user !== undefined) {
       const attempts = this.#attemptsOf(name, user);
-      attempts.untilMs = Math.max(attempts.untilMs, nowMs) + this.#guessMs(attempts);
+      attempts.untilMs = Math.max(attempts.untilMs, nowMs) + this.#failureCostMs(attempts);
     }
     const known = this.#hosts.get(name);
-    const isRecent = known !== undefined && nowMs - known.lastMs <= MEMORY_MS;
+    const isRecent = known !== undefined && nowMs - known.lastMs <= HOST_EXPIRY_MS;
     this.#hosts.renew(name, { count: isRecent ? known.count + 1 : 1, lastMs: nowMs });
     if (!this.#isLogPaused) this.#log();
   }
@@ -191,13 +191,13 @@ export class LoginThrottle {
     const attempts = this.#attempts.get(key) ??
       { untilMs: 0, lastLoginMs: -Infinity, waiting: [], timer: null };
     this.#attempts.renew(key, attempts);
-    // Those who wait there still have their turn.
+    // If this evicts another entry, that entry's timer still serves its waiting attempts.
     return attempts;
   }
 
   #log(): void {
     const [host, { count }] = [...this.#hosts].at(-1)!;
-    this.#logger.log("warn", "wrong passwords were refused", {
+    this.#logger.log("warn", "authentication failed", {
       host,
       fromHost: count,
       sinceLastLine: this.#count - this.#loggedCount,
@@ -216,5 +216,5 @@ function keyOf(host: string, user: string): string {
 }
 
 function tooMany(host: string): UnavailableError {
-  return new UnavailableError(`too many wrong passwords for this user from ${host}: try again`);
+  return new UnavailableError(`too many failed logins for this user from ${host}: retry later`);
 }

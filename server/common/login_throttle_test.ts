@@ -21,24 +21,24 @@ function make() {
   return { clock, lines, wrong, delayMs };
 }
 
-Deno.test("LoginThrottle logs the first wrong password at once, then at most one line in ten seconds", async () => {
+Deno.test("LoginThrottle logs the first failed login immediately, then at most one line per 10 s", async () => {
   const { clock, lines, wrong } = make();
-  for (let port = 0; port < GUESSES; port++) wrong.note({ remote: `10.0.0.7:${port}` });
+  for (let port = 0; port < GUESSES; port++) wrong.recordFailure({ remote: `10.0.0.7:${port}` });
   assert.equal(wrong.count, GUESSES);
   await clock.runFor(60_000);
-  const line = { level: "warn", message: "wrong passwords were refused", host: "10.0.0.7" };
+  const line = { level: "warn", message: "authentication failed", host: "10.0.0.7" };
   assert.deepEqual(lines, [
     { ...line, fromHost: 1, sinceLastLine: 1 },
     { ...line, fromHost: GUESSES, sinceLastLine: GUESSES - 1 },
   ]);
 });
 
-Deno.test("LoginThrottle.delay() grows with each wrong password of a host up to a second, and not for other hosts", async () => {
+Deno.test("LoginThrottle.delay() grows with each failed login up to 1 s, and does not affect other hosts", async () => {
   const { clock, wrong, delayMs } = make();
   const delays: number[] = [];
   for (let guess = 0; guess < 12; guess++) {
     delays.push(await delayMs(`[::1]:${guess}`));
-    wrong.note({ remote: `[::1]:${guess}` });
+    wrong.recordFailure({ remote: `[::1]:${guess}` });
   }
   assert.deepEqual(delays, [0, 0, 0, 0, 50, 100, 200, 400, 800, 1000, 1000, 1000]);
   assert.equal(await delayMs("10.0.0.7:1"), 0);
@@ -46,7 +46,7 @@ Deno.test("LoginThrottle.delay() grows with each wrong password of a host up to 
   assert.equal(await delayMs("[::1]:99"), 0);
 });
 
-/** Lets so many connections of one host guess alice's password for so long. */
+/** Runs a brute-force attack on alice's password from several connections of one host. */
 function guess(
   { clock, wrong }: ReturnType<typeof make>,
   { connections, seconds }: { connections: number; seconds: number },
@@ -59,7 +59,7 @@ function guess(
       try {
         await wrong.delay(attacker, "alice");
         flood.guesses++;
-        wrong.note(attacker, "alice");
+        wrong.recordFailure(attacker, "alice");
       } catch {
         await sleep(clock, 1);
       }
@@ -70,7 +70,7 @@ function guess(
   return flood;
 }
 
-Deno.test("LoginThrottle lets many connections guess no faster than some, and others log in meanwhile", async () => {
+Deno.test("LoginThrottle limits the attempt rate across connections, and does not block other users", async () => {
   const world = make();
   const { clock, delayMs } = world;
   const flood = guess(world, { connections: 300, seconds: 30 });
@@ -79,14 +79,14 @@ Deno.test("LoginThrottle lets many connections guess no faster than some, and ot
   assert.equal(await delayMs("10.0.0.7:1", "bob"), 1000);
   await clock.settle(flood.ended);
   assert.ok(flood.guesses > 100 && flood.guesses < 1300, `${flood.guesses}`);
-  // Clients with the right password aren't counted, however many there are.
+  // Successful logins do not count toward the limit.
   await clock.runFor(70_000);
   for (let port = 0; port < GUESSES; port++) {
     assert.equal(await delayMs(`10.0.0.7:${port}`, "alice"), 0);
   }
 });
 
-Deno.test("LoginThrottle lets a user log in whose address is that of somebody who guesses", async () => {
+Deno.test("LoginThrottle lets a user log in from the same address as an attacker", async () => {
   for (const [wasThere, connections, refusedMax] of [[true, 200, 1], [false, 200, 15]] as const) {
     const world = make();
     const { clock, delayMs, wrong } = world;
@@ -97,14 +97,14 @@ Deno.test("LoginThrottle lets a user log in whose address is that of somebody wh
     for (let i = 0; i < 20; i++) await delayMs("10.0.0.7:1", "alice").catch(() => refused++);
     assert.ok(refused <= refusedMax, `${refused} of 20 logins were refused`);
     await clock.runFor(120_000);
-    // About 100 or 20 a second.
+    // About 100 or 20 attempts per second.
     assert.ok(flood.guesses < (wasThere ? 13_500 : 3000), `${flood.guesses}`);
   }
 });
 
-Deno.test("LoginThrottle counts the addresses of one IPv6 network together", async () => {
+Deno.test("LoginThrottle treats an IPv6 /64 as one host", async () => {
   const { delayMs, wrong } = make();
-  for (let i = 0; i < 12; i++) wrong.note({ remote: `[2001:db8:1:2::${i}]:1` });
+  for (let i = 0; i < 12; i++) wrong.recordFailure({ remote: `[2001:db8:1:2::${i}]:1` });
   assert.equal(await delayMs("[2001:db8:1:2:3:4:5:6]:1"), 1000);
   assert.equal(await delayMs("[2001:db8:1:3::1]:1"), 0);
 });

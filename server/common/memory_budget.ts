@@ -1,6 +1,6 @@
 /**
- * The memory budget of a node (`--memory`), and the share that each part gets of it. No part has a node-wide limit
- * in bytes of its own.
+ * A node's memory budget (`--memory`), and each component's share of it. No component defines its own node-wide memory
+ * limit.
  *
  * @module
  */
@@ -11,22 +11,22 @@ import { MemoryPool } from "./memory_pool.ts";
 
 const MIB = 1024 * 1024;
 
-/** Smallest budget, in bytes. */
+/** Minimum budget, in bytes. */
 export const MEMORY_BYTES_MIN: number = 256 * MIB;
-/** Budget of a node whose configuration has none, in bytes. The command line always sets one. */
+/** Default budget, in bytes. The CLI always sets one explicitly. */
 export const MEMORY_BYTES_DEFAULT: number = 4096 * MIB;
-/** Memory of the runtime, the program and the worker threads, in bytes. The shares divide the rest of the budget. */
+/** Memory for the runtime, the code and the worker threads, in bytes. The shares divide the remainder. */
 export const RUNTIME_BYTES: number = 128 * MIB;
-/** Percentage that no share gets. It holds metadata, partitions, replication, temporary copies and garbage. */
+/** Percentage that is not assigned to a share. It covers metadata, partitions, replication, copies and garbage. */
 const UNSHARED_PERCENT = 14;
 
-/** The share of each part: a percentage of the budget above {@link RUNTIME_BYTES}, up to a size where more is useless. */
+/** Each component's share: a percentage of the budget above {@link RUNTIME_BYTES}, capped at `mibMax`. */
 export const MEMORY_SHARES = {
-  /** Buffers of client connections. It also limits their number. */
+  /** Buffers of client connections. This share also limits the number of connections. */
   connections: { percent: 12, mibMax: 512 },
   /** Requests above 128 KiB that are being read or handled. */
   longRequests: { percent: 6, mibMax: 128 },
-  /** State of requests for each partition or item, and their unread responses. */
+  /** Per-partition and per-item state of requests, and their unsent responses. */
   requestState: { percent: 4, mibMax: 256 },
   /** Fetched records and pages that clients have not read yet. */
   responses: { percent: 4, mibMax: 32 },
@@ -38,13 +38,13 @@ export const MEMORY_SHARES = {
   appendBuffers: { percent: 1, mibMax: 32 },
   /** Idle buffers for writes to the disk. */
   diskBuffers: { percent: 4, mibMax: 72 },
-  /** Replies that wait for another node, for each connection. */
+  /** RPC responses that wait to be sent. The limit applies per connection. */
   peerResponses: { percent: 4, mibMax: 128 },
-  /** Pieces of sealed segments that are copied to this node. */
+  /** Chunks of sealed segments that are being copied to this node. */
   copies: { percent: 3, mibMax: 32 },
   /** Keys of one compaction run. */
   compaction: { percent: 4, mibMax: 128 },
-  /** Key indexes of tables. */
+  /** Key indexes for key lookups. */
   tables: { percent: 8, mibMax: 1024 },
   /** State of queues. */
   queues: { percent: 4, mibMax: 1024 },
@@ -73,28 +73,28 @@ export function shareBytes(share: MemoryShare, totalBytes: number = MEMORY_BYTES
   return MIB * Math.min(mibMax, Math.floor((totalBytes - RUNTIME_BYTES) / MIB * percent / 100));
 }
 
-/** Budget that a partition needs, in bytes. It takes 4 to 8 KB itself, and 3 KB for a queue. */
+/** Budget per partition, in bytes. A partition uses 4 to 8 KB, plus 3 KB for a queue. */
 const BUDGET_BYTES_PER_PARTITION = 12 * 1024;
 
-/** Maximum number of the cluster's partitions for a budget of `totalBytes`. Its queues may have as many together. */
+/** Maximum number of partitions in the cluster for a budget. The same limit applies to the partitions of all queues. */
 export function partitionsMaxForMemory(totalBytes: number): number {
   return Math.floor((totalBytes - RUNTIME_BYTES) / BUDGET_BYTES_PER_PARTITION);
 }
 
-/** The use of one share. */
+/** The usage of one share. */
 export interface ShareReport {
-  /** Its name in snake_case. */
+  /** Name of the share, in snake_case. */
   readonly share: string;
   readonly limitBytes: number;
-  /** `null` if the part is unused, or doesn't measure it. */
+  /** `null` if the component is inactive or does not measure its usage. */
   readonly usedBytes: number | null;
-  /** Number of requests or jobs that wait for it. */
+  /** Number of requests or jobs that wait for memory. */
   readonly waiting: number;
 }
 
 /**
- * The budget of one node. A part with its own eviction asks for the size of its share. Work that holds bytes for a
- * while reserves them in the share's pool.
+ * The memory budget of one node. A component with its own eviction reads the size of its share. Work that holds memory
+ * temporarily reserves it from the share's pool.
  *
  * @example
  * ```ts
@@ -116,12 +116,12 @@ export class MemoryBudget {
     }),
     defineRowMetrics({ rows: () => this.shares, labels: ["share"] }, {
       walrus_memory_share_limit_bytes: gauge(
-        "Size of a share of the budget.",
+        "Size of a share of the memory budget.",
         (row) => row.limitBytes,
       ),
       walrus_memory_share_used_bytes: gauge("Memory in use in a share.", (row) => row.usedBytes),
       walrus_memory_share_waiting_requests: gauge(
-        "Requests that wait for memory.",
+        "Number of requests waiting for memory.",
         (row) => row.waiting,
       ),
     }),
@@ -148,12 +148,12 @@ export class MemoryBudget {
     return pool;
   }
 
-  /** Reports the bytes that a part holds outside of a pool. A later call for the same share replaces the function. */
+  /** Registers a gauge for memory that a component holds outside a pool. It replaces any earlier one for the share. */
   observe(share: MemoryShare, usedBytes: () => number): void {
     this.#observers.set(share, usedBytes);
   }
 
-  /** The use of all shares. */
+  /** The usage of all shares. */
   get shares(): ShareReport[] {
     return (Object.keys(MEMORY_SHARES) as MemoryShare[]).map((share) => {
       const pool = this.#pools.get(share), observed = this.#observers.get(share)?.();

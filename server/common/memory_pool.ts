@@ -1,5 +1,5 @@
 /**
- * A number of bytes that concurrent work reserves, with fair waiting between users.
+ * A memory pool from which concurrent work reserves bytes, with fair queuing between users.
  *
  * @module
  */
@@ -7,19 +7,19 @@
 import { type Clock, type Timer, untilAborted } from "../../world/mod.ts";
 import { UnavailableError } from "./errors.ts";
 
-/** Part of a pool that one owner may hold with several reservations. The rest stays free for other owners. */
+/** Maximum fraction of a pool that one owner may hold in several reservations. */
 const OWNER_FRACTION_MAX = 3 / 4;
-/** Interval at which a pool with waiters looks for a stalled holder, in milliseconds. */
+/** Interval at which a pool with waiters checks for stalled holders, in milliseconds. */
 const EVICTION_CHECK_MS = 500;
-/** A holder is evicted after it has stalled this long while another owner waits, or its own, in milliseconds. */
+/** Stall time (ms) after which a holder is evicted. It depends on whether the waiter has the same owner. */
 export const STALL_MS_MAX = { otherOwner: 2000, sameOwner: 10_000 } as const;
 
-/** The client that a reservation is for. A pool evicts it if it is stalled while others wait. */
+/** The client that holds a reservation. The pool evicts it if it stalls while others wait. */
 export interface Holder {
   /**
-   * Time for which the client has made no progress, in milliseconds.
+   * Returns how long the client has made no progress, in milliseconds.
    *
-   * @param heldMs Time for which it has held the reservation while others waited.
+   * @param heldMs How long it has held the reservation while others waited.
    */
   stalledMs(heldMs: number): number;
   /** Disconnects the client. Its reservations are released soon afterwards. */
@@ -28,9 +28,9 @@ export interface Holder {
   onResized?(changeBytes: number): void;
 }
 
-/** Who reserves, and how long it waits. */
+/** Options of {@link MemoryPool.reserve}. */
 export interface ReserveOptions {
-  /** The user. `null`: clients without a login, or the node itself. */
+  /** The user, or `null` for unauthenticated clients and internal work. */
   readonly owner: string | null;
   readonly holder?: Holder | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -41,7 +41,7 @@ export interface ReserveOptions {
 /** Bytes that are reserved in a pool. */
 export interface Reservation {
   readonly bytes: number;
-  /** Changes the size without waiting. It may exceed the pool: grow only for bytes that are in memory already. */
+  /** Resizes without waiting, even beyond the pool's capacity. Grow it only for memory that is already allocated. */
   readonly resize: (bytes: number) => void;
   /** Returns the bytes to the pool. Further calls do nothing. */
   readonly release: () => void;
@@ -59,26 +59,26 @@ interface Entry {
   readonly account: Account;
   readonly holder: Holder | undefined;
   bytes: number;
-  /** When an eviction check first found it held. */
+  /** Time of the first eviction check at which the reservation was held. */
   seenMs?: number;
   onGranted?: () => void;
 }
 
 /**
- * The rules:
+ * Grants reservations from one share of the memory budget, by these rules:
  *
  * - The owner that holds the fewest bytes is served first. Each owner's requests are served in order.
- * - ⛔ Y2: an owner that holds nothing gets any size if a quarter of the pool is free. Otherwise the largest message
- *   would wait forever on a small node, and one owner's slow requests would block the large ones of all others. So the
- *   pool can be exceeded by one reservation.
- * - ⛔ Y3: while somebody waits, stalled holders are evicted, those of the largest owner first. Otherwise a client that
- *   reads nothing would block all others.
+ * - ⛔ Y2: an owner that holds nothing is granted any size if a quarter of the pool is free. Otherwise the largest
+ *   message would wait forever on a small node, and one owner's slow requests would block all other large requests.
+ *   The pool can therefore be exceeded by one reservation.
+ * - ⛔ Y3: while there are waiters, stalled holders are evicted, starting with the largest owner. Otherwise a client
+ *   that stops reading would block all others.
  * - ⛔ A caller must not wait for a pool while it holds a reservation of that pool. Two such callers deadlock.
  */
 export class MemoryPool {
   readonly capacityBytes: number;
   readonly #clock: Clock;
-  /** Only owners that hold or wait. The one that released last is at the end. */
+  /** The owners that have reservations or waiters, ordered by last release. */
   readonly #accounts: Map<string | null, Account> = new Map();
   #usedBytes = 0;
   #waiting = 0;
@@ -93,12 +93,12 @@ export class MemoryPool {
     return this.#usedBytes;
   }
 
-  /** Number of callers that wait. */
+  /** Number of waiting callers. */
   get waiting(): number {
     return this.#waiting;
   }
 
-  /** Whether an owner holds as much as it may. */
+  /** Whether an owner has reached its limit. */
   isAtLimit(owner: string | null): boolean {
     const account = this.#accounts.get(owner);
     return account !== undefined && !this.#isWithinShare(account, 1);
@@ -118,7 +118,7 @@ export class MemoryPool {
     return this.charge(bytes, owner, holder);
   }
 
-  /** Counts bytes that are in memory already. It may exceed the pool; later callers then wait. */
+  /** Accounts for memory that is already allocated. It may exceed the capacity, in which case later callers wait. */
   charge(bytes: number, owner: string | null, holder?: Holder): Reservation {
     const entry = { account: this.#accountOf(owner), holder, bytes };
     this.#hold(entry);
@@ -149,11 +149,11 @@ export class MemoryPool {
     this.#waiting--;
     this.#changed(account);
     signal?.throwIfAborted();
-    // Callers that came together time out together, and each error response takes about a millisecond.
+    // Yield first. Callers that arrived together time out together, and each error response takes about 1 ms.
     await this.#clock.turns.next("request");
     throw new UnavailableError(
-      `this node had no memory for ${bytes} more bytes within ${timeoutMs} ms: ` +
-        "retry later, or give the node more with --memory",
+      `failed to allocate ${bytes} bytes of memory within ${timeoutMs} ms: ` +
+        "retry later, or increase --memory",
     );
   }
 
@@ -202,13 +202,13 @@ export class MemoryPool {
   }
 
   #changed(account: Account): void {
-    // To the end of the map: owners that hold equally much take turns.
+    // Move the account to the end, so that owners with equal usage are served round-robin.
     this.#accounts.delete(account.owner);
     if (account.held.size + account.waiting.size > 0) this.#accounts.set(account.owner, account);
     this.#grant();
   }
 
-  /** The oldest waiter of the owner that holds the fewest bytes. Owners at their limit are left out. */
+  /** Returns the oldest waiter of the owner that holds the fewest bytes. Skips owners at their limit. */
   #nextWaiter(): Entry | null {
     let next: Entry | null = null;
     for (const account of this.#accounts.values()) {
@@ -236,7 +236,7 @@ export class MemoryPool {
     }
   }
 
-  /** Evicts the stalled holders of one owner: the largest that has any. */
+  /** Evicts the stalled holders of the largest owner that has any. */
   #evictStalled(): void {
     this.#evictionCheck = null;
     const nowMs = this.#clock.nowMs();

@@ -14,7 +14,7 @@ function holdStalled(pool: MemoryPool, bytes: number, owner: string): Reservatio
   return held;
 }
 
-Deno.test("MemoryPool serves the owner that holds least before a long queue of another", async () => {
+Deno.test("MemoryPool serves the owner with the lowest usage before another owner's backlog", async () => {
   const clock = new SimClock(), pool = new MemoryPool(100, clock);
   const served: string[] = [];
   const work = async (owner: string) => {
@@ -27,7 +27,7 @@ Deno.test("MemoryPool serves the owner that holds least before a long queue of a
   assert.ok(served.indexOf("modest") <= 1, served.join());
 });
 
-Deno.test("MemoryPool keeps a part free for other owners", () => {
+Deno.test("MemoryPool reserves capacity for other owners", () => {
   const pool = new MemoryPool(100, new SimClock());
   while (pool.tryReserve(5, "greedy") !== null);
   assert.equal(pool.usedBytes, 75);
@@ -45,7 +45,7 @@ Deno.test("MemoryPool grants more than its capacity when it is empty", async () 
   assert.equal((await clock.settle(large)).bytes, 1000);
 });
 
-Deno.test("MemoryPool evicts a stalled holder, but only while somebody waits", async () => {
+Deno.test("MemoryPool evicts a stalled holder only while there are waiters", async () => {
   const clock = new SimClock(), pool = new MemoryPool(100, clock);
   holdStalled(pool, 70, "slow");
   const busy = pool.tryReserve(10, "busy", { stalledMs: () => 0, evict: assert.fail })!;
@@ -59,14 +59,14 @@ Deno.test("MemoryPool evicts a stalled holder, but only while somebody waits", a
   assert.deepEqual([pool.usedBytes, busy.bytes], [80, 10]);
 });
 
-Deno.test("MemoryPool is more patient with a holder that blocks only its own user", async () => {
+Deno.test("MemoryPool allows a longer stall if the holder blocks only its own user", async () => {
   const clock = new SimClock(), pool = new MemoryPool(100, clock);
   holdStalled(pool, 70, "a");
   await clock.settle(pool.reserve(70, { owner: "a" }));
   assert.ok(clock.nowMs() >= STALL_MS_MAX.sameOwner);
 });
 
-Deno.test("MemoryPool.reserve() ends at its timeout or signal, and lets the next waiter go on", async () => {
+Deno.test("MemoryPool.reserve() fails on a timeout or abort, and unblocks the next waiter", async () => {
   const clock = new SimClock(), pool = new MemoryPool(100, clock);
   pool.tryReserve(80, "a");
   const left = new AbortController();
@@ -96,7 +96,7 @@ Deno.test("MemoryPool.reserve() spreads simultaneous timeouts over turns", async
   assert.equal(failed, 100);
 });
 
-Deno.test("MemoryPool serves any mix of callers, and exceeds its capacity by one reservation at most", async () => {
+Deno.test("MemoryPool serves any mix of callers, and exceeds its capacity by at most one reservation", async () => {
   const call = fc.record({
     owner: fc.constantFrom("a", "b", null),
     bytes: fc.integer({ min: 1, max: 130 }),
@@ -117,7 +117,7 @@ Deno.test("MemoryPool serves any mix of callers, and exceeds its capacity by one
   }));
 });
 
-Deno.test("MemoryPool lets no single owner block another's first reservation", () => {
+Deno.test("MemoryPool never lets one owner block another's first reservation", () => {
   const pool = new MemoryPool(100, new SimClock());
   while (pool.tryReserve(5, "greedy") !== null);
   assert.notEqual(pool.tryReserve(50, "large"), null);

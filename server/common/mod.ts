@@ -1,6 +1,6 @@
 /**
- * What all parts of a node use: configuration, settings, time limits, background jobs, errors with their codes, and passwords.
- * Of the server, it uses only `metrics/`.
+ * Infrastructure that all server components share: configuration, settings, timeouts, the memory budget, background
+ * jobs, error codes and passwords. Within `server/`, it depends only on `metrics/`.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Reads lists that nodes send each other for thousands of partitions.
+ * A reader for inter-node messages that list thousands of partitions.
  *
  * @module
  */
@@ -7,10 +7,10 @@
 import type { TopicNames } from "../../client/wire/mod.ts";
 import { ByteReader, MalformedError } from "../../world/mod.ts";
 
-/** More than any topic's name has. */
+/** Upper bound for the length of a topic name. */
 const NAME_BYTES_MAX = 512;
 
-/** Makes no new string for a topic's name, and no view for bytes. */
+/** Interns topic names, so that reading one allocates neither a string nor a view. */
 export class NameReader extends ByteReader {
   readonly #names: TopicNames;
 
@@ -19,10 +19,10 @@ export class NameReader extends ByteReader {
     this.#names = names;
   }
 
-  /** A string, which is ASCII. */
+  /** Reads an ASCII name. */
   name(): string {
     const length = this.u32();
-    if (length > NAME_BYTES_MAX) throw new MalformedError(`No name has ${length} bytes.`);
+    if (length > NAME_BYTES_MAX) throw new MalformedError(`Invalid name length ${length}.`);
     const start = this.take(length);
     return this.#names.intern(this.source, start, start + length);
   }

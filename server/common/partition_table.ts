@@ -1,21 +1,21 @@
 /**
- * Something for each of thousands of partitions, found by topic and number. A map by the partitions' names would need three
- * objects for each look, and none of them would be in a cache.
+ * A table of per-partition values, indexed by topic and partition number. With thousands of partitions, a map keyed by
+ * partition name would touch three objects per lookup, each of them a CPU cache miss.
  *
  * @module
  */
 
-/** Names a partition without a string of its own. */
+/** Identifies a partition without allocating a string for its name. */
 export interface PartitionKey {
   readonly topic: string;
-  /** Its number in the topic. */
+  /** The partition number. */
   readonly index: number;
 }
 
-/** ⚠ A topic takes 8 bytes for each number up to its highest one: add only partitions that exist. */
+/** ⚠ A topic uses 8 bytes per partition number up to its highest one, so add only partitions that exist. */
 export class PartitionTable<Value> {
   readonly #topics: Map<string, (Value | undefined)[]> = new Map();
-  /** Mostly the next look is for the same topic. */
+  /** The topic of the last lookup. The next lookup is usually for the same topic. */
   #lastTopic: string | null = null;
   #last: (Value | undefined)[] | undefined;
 
@@ -29,7 +29,7 @@ export class PartitionTable<Value> {
     const values = this.#topics.get(topic) ?? [undefined];
     this.#topics.set(topic, values);
     this.#lastTopic = null;
-    while (values.length < index) values.push(undefined); // with holes V8 would make a hash table of it
+    while (values.length < index) values.push(undefined); // V8 turns a sparse array into a hash table
     values[index] = value;
   }
 }

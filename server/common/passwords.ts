@@ -1,5 +1,5 @@
 /**
- * The cluster's passwords. Clients and other nodes must give one of them to get access.
+ * The cluster's shared passwords. Clients and other nodes authenticate with one of them.
  *
  * @module
  */
@@ -8,18 +8,18 @@ import { type ScramKeys, scramKeys } from "../../client/scram_keys.ts";
 import { assert } from "../../world/mod.ts";
 
 const ENCODER = new TextEncoder();
-/** Longest password, bytes of UTF-8. */
+/** Maximum length of a password, in UTF-8 bytes. */
 export const MAX_PASSWORD_BYTES = 256;
 const KEY_SALT = ENCODER.encode("walrus password file");
 /**
- * How many times a password is hashed. More often than those of users: without users there is no secret that keeps the
- * holder of a session token from trying passwords, and whoever listens between two nodes can try them on their proofs.
+ * Iteration count for key derivation. It is higher than for user passwords, because a cluster without users has no
+ * cluster secret. A session token or a captured node handshake then allows an offline brute-force attack.
  */
 const KEY_ITERATIONS = 100_000;
 
 /**
- * The valid passwords. This node proves to other nodes that it has the first one, and accepts any of them: so a password can be
- * changed one node at a time. Without passwords everybody has access.
+ * The valid passwords. A node authenticates to its peers with the first one and accepts any of them, so a password can
+ * be rotated one node at a time. If there are no passwords, none is required.
  */
 export class Passwords {
   #accepted: readonly Uint8Array[];
@@ -29,11 +29,11 @@ export class Passwords {
     this.#accepted = texts.map((text) => ENCODER.encode(text));
   }
 
-  /** Applies to new connections. Open ones stay. */
+  /** Replaces the passwords for new connections. Existing connections stay open. */
   replace(texts: readonly string[]): void {
     assert(
       texts.length > 0 && this.areNeeded,
-      "a running node can't change between having a password and having none",
+      "password authentication cannot be enabled or disabled at run time",
     );
     this.#accepted = texts.map((text) => ENCODER.encode(text));
     this.#keys = null;
@@ -43,7 +43,7 @@ export class Passwords {
     return this.#accepted.length > 0;
   }
 
-  /** Takes the same time for wrong and right passwords of one length. */
+  /** Checks a password in constant time for a given length. */
   accepts(given: Uint8Array): boolean {
     let isAccepted = false;
     for (const password of this.#accepted) {
@@ -53,8 +53,8 @@ export class Passwords {
   }
 
   /**
-   * What nodes prove to each other, and browsers keep, in place of the passwords: in the same order, and the same for all
-   * nodes. It takes a tenth of a second for each new password.
+   * Returns the keys derived from the passwords, in the same order. They are identical on all nodes, and replace the
+   * passwords in node handshakes and browser sessions. Deriving one key takes about 100 ms.
    */
   keys(): Promise<readonly ScramKeys[]> {
     return this.#keys ??= Promise.all(this.#accepted.map((password) => {

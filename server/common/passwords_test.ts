@@ -10,7 +10,7 @@ Deno.test("Passwords.accepts() accepts exactly its passwords", () => {
   for (const text of wrong) assert.ok(!passwords.accepts(encode(text)), text);
 });
 
-Deno.test("Passwords.keys() are the same for all nodes, and follow the passwords", async () => {
+Deno.test("Passwords.keys() are identical on all nodes, and change with the passwords", async () => {
   const passwords = new Passwords(["old", "new"]);
   const [old, next] = await passwords.keys();
   assert.notDeepEqual(old, next);

@@ -1,135 +1,135 @@
 /**
- * What a node reports of topics, nodes, groups and users.
+ * Types of the status reports for topics, nodes, groups, users and transactions.
  *
  * @module
  */
 
 import type { AclBinding, Quota } from "./acls.ts";
 
-/** One partition of a topic, with the counts and offsets that a report has. */
+/** The status of one partition. */
 export interface PartitionRow extends TopicPartition {
   /** Id of the node that leads the open segment. */
   leader_node: number;
   /** Number of segments, including the open one. */
   segments: number;
-  /** Payload bytes in the sealed segments that are not trimmed. */
+  /** Payload size of the retained sealed segments, in bytes. */
   sealed_bytes: number;
-  /** Offset of the first entry that was not trimmed. */
+  /** The log start offset. */
   first_offset: number;
-  /** Offset that the next entry will get; `null` if the asked node doesn't know it. */
+  /** The high watermark, or `null` if the responding node does not have it. */
   next_offset: number | null;
-  /** Offset of the shared cursor; `null` if the asked node doesn't lead the partition. */
+  /** Offset of the shared cursor, or `null` if the responding node is not the partition's leader. */
   cursor_offset: number | null;
-  /** Number of segments with too few replicas. */
+  /** Number of under-replicated segments. */
   under_replicated_segments: number;
-  /** Number of segments that may have lost acknowledged entries. */
+  /** Number of segments that may have lost acknowledged messages. */
   lossy_segments: number;
   /**
-   * It accepts no entries now: a recovery is sealing its open segment, or its only replica is on a node that isn't heard.
+   * Whether the partition rejects writes, because its open segment is in recovery or its only replica is unreachable.
    */
   recovering: boolean;
 }
 
-/** A node, as another one sees it. */
+/** The status of a node, from the responding node's point of view. */
 export interface NodeReport {
   id: number;
-  /** Where clients reach it. */
+  /** The advertised address for clients. */
   address: string;
-  /** Where other nodes reach it. */
+  /** The advertised address for other nodes. */
   raftAddress: string;
-  /** Its `--zone`; `null`: it has none. */
+  /** The node's `--zone`, or `null` if it has none. */
   zone: string | null;
-  /** The machine that it runs on; `null`: unknown. */
+  /** The node's host, or `null` if it is unknown. */
   machine: string | null;
-  /** The node's role in the metadata's Raft group. */
+  /** The node's role in the metadata Raft group. */
   role: "leader" | "voter" | "learner" | "none";
-  /** Whether the asked node can reach it. */
+  /** Whether the responding node can reach it. */
   isLive: boolean;
-  /** The node is being removed. */
+  /** Whether the node is being drained for removal. */
   isDraining: boolean;
-  /** An operator has said that the node will never return, so what only it may have is given up. */
+  /** Whether an operator has declared the node permanently lost, along with any data that only it has. */
   isDeclaredLost: boolean;
   /** Number of open segments that the node leads. */
   leads: number;
-  /** Number of segments of which the node has a replica. */
+  /** Number of segment replicas on the node. */
   holds: number;
 }
 
 /** One partition of a topic. */
 export interface TopicPartition {
   topic: string;
-  /** From 0 on. */
+  /** The partition number, starting at 0. */
   partition: number;
 }
 
 /** A consumer group. It may have only committed offsets. */
 export interface GroupReport {
   group: string;
-  /** The protocol of its members, in Kafka's words. `null`: it never had any, it only has positions. */
+  /** The group type, as in Kafka. `null` if the group has only committed offsets and never had members. */
   kind: "classic" | "consumer" | "share" | null;
-  /** `joining` and `syncing`: it rebalances. `reconciling`: the same, and the members go on meanwhile. */
+  /** `joining` and `syncing` are phases of a rebalance. In `reconciling`, members keep consuming while it runs. */
   state: "empty" | "joining" | "syncing" | "stable" | "reconciling";
   members: readonly GroupMember[];
-  /** One for each partition in which it has committed an offset, or that a member has. */
+  /** One entry for each partition that has a committed offset or is assigned to a member. */
   positions: readonly GroupOffset[];
-  /** The sum over all partitions with a committed offset; `null` if it isn't known of all of them. */
+  /** Total lag over all partitions with a committed offset, or `null` if the lag of any is unknown. */
   lag: number | null;
 }
 
 /** A consumer in a group. */
 export interface GroupMember {
   id: string;
-  /** The name that the consumer has given itself; often that of its program. */
+  /** The consumer's client id. */
   client: string;
-  /** Its address. */
+  /** The consumer's address. */
   host: string;
 }
 
-/** How far a group has come in a partition. */
+/** A group's committed offset and lag in one partition. */
 export interface GroupOffset extends TopicPartition {
-  /** Offset of the next message to consume, as it was committed; `null`: nothing was. */
+  /** The committed offset, or `null` if there is none. */
   committed: number | null;
-  /** When a Kafka client has committed it, milliseconds since 1970; `null`: a text client has moved it, or nobody. */
+  /** Time of the commit, as Unix time in milliseconds. `null` unless a Kafka client committed the offset. */
   committed_ms: number | null;
-  /** The offset that the next message will get; `null`: the partition's leader doesn't answer. */
+  /** The high watermark, or `null` if the partition's leader does not respond. */
   end: number | null;
-  /** Messages that are there, and that the group hasn't consumed; `null`: not known. */
+  /** Number of retained messages that the group has not consumed, or `null` if it is unknown. */
   lag: number | null;
-  /** Id of the member that consumes the partition now; `null`: none does. */
+  /** Id of the member that the partition is assigned to, or `null`. */
   member: string | null;
 }
 
-/** Where a group is to go on. An offset is for one partition. */
+/** The target of an offset reset. An explicit offset applies to a single partition. */
 export interface ResetTarget {
   /**
-   * `first`: the first message that is left; `end`: the next one to come. `time`: the first message at or after it,
-   * milliseconds since 1970, or the end.
+   * `first` is the log start offset, and `end` the high watermark. `time` (Unix time in milliseconds) selects the first
+   * message at or after that time, or the high watermark if there is none.
    */
   to: { offset: number } | { time: number } | "first" | "end";
-  /** Only say what would change. */
+  /** Only report the changes, without applying them. */
   isDryRun: boolean;
   topic: string;
   /** Default: all partitions of the topic. */
   partition?: number | null;
 }
 
-/** What a reset does in one partition. */
+/** The result of an offset reset in one partition. */
 export interface OffsetChange extends TopicPartition {
-  /** `null`: nothing was committed. */
+  /** The previous committed offset, or `null` if there was none. */
   from: number | null;
   to: number;
 }
 
-/** One user, or only a name that has rights. */
+/** A user, or a principal that has ACLs but no credentials. */
 export interface UserReport {
   readonly name: string;
-  /** How it can log in. Nothing: it can't. */
+  /** The user's SCRAM credentials. A user without any cannot authenticate. */
   readonly credentials: readonly { readonly mechanism: string; readonly iterations: number }[];
   readonly quota: Quota;
   readonly rights: readonly AclBinding[];
 }
 
-/** The transactions that are open or ending, the oldest first. `Transaction` of the HTTP API explains the fields. */
+/** The open and completing transactions, oldest first. `Transaction` in the HTTP API documents the fields. */
 export type TransactionsReport = readonly {
   id: string | null;
   producerId: string;

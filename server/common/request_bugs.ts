@@ -1,5 +1,5 @@
 /**
- * Bugs that a request has hit. They end that request or its connection, and the node continues (spec/DECISIONS.md, 82).
+ * Handling of bugs that a request triggers. A bug fails the request or closes its connection, and the node continues.
  *
  * @module
  */
@@ -13,15 +13,15 @@ import {
 } from "../../world/mod.ts";
 import { counter, defineMetrics, type Metrics } from "../metrics/mod.ts";
 
-/** The message of each such line in the log. The simulation fails a run that logs it. */
+/** The log message for such a bug. The simulation fails any run that logs it. */
 export const REQUEST_BUG_MESSAGE = "bug: a request failed with an unexpected exception";
 
-/** Minimum time between two log lines for the same source line, milliseconds. */
+/** Minimum interval between log lines for the same source location, in milliseconds. */
 const BUG_LOG_INTERVAL_MS = 60_000;
 /** Maximum number of log lines in that interval. */
 const BUG_LOG_LINES_MAX = 20;
 
-/** The classes that the runtime throws. Expected errors have classes of their own. */
+/** The built-in error classes. Expected errors always have a dedicated class. */
 const RUNTIME_ERRORS: readonly unknown[] = [
   Error,
   RangeError,
@@ -31,7 +31,7 @@ const RUNTIME_ERRORS: readonly unknown[] = [
   URIError,
 ];
 
-/** Whether an error shows a bug, in contrast to a refusal or a failure of the network, a disk or another node. */
+/** Whether an error indicates a bug, as opposed to a rejection or a network, disk or node failure. */
 export function isBug(error: unknown): boolean {
   if (!(error instanceof Error) || error instanceof AssertionError) return true;
   // `node:http` reports a broken connection as an `Error` with a code.
@@ -39,18 +39,18 @@ export function isBug(error: unknown): boolean {
   return RUNTIME_ERRORS.includes(error.constructor);
 }
 
-/** Throws the error if it is a bug. For code that turns errors into responses, and has no log: its connection ends. */
+/** Rethrows the error if it is a bug, which closes the connection. For error-mapping code that has no logger. */
 export function rethrowBug(error: unknown): void {
   if (isBug(error)) throw error;
 }
 
-/** Counts and logs the node's bugs. Client connections and the handlers of other nodes' calls report to it. */
+/** Counts and logs the node's bugs. Client connections and RPC handlers report to it. */
 export class RequestBugs {
-  /** Number of bugs since the start, including those that were not logged. */
+  /** Number of bugs since startup, including those that were not logged. */
   count = 0;
   readonly #clock: Pick<Clock, "nowMs">;
   readonly #logger: Logger;
-  /** Its keys are the source lines that threw. */
+  /** Keyed by the source location that threw. */
   readonly #limiter = new LogLimiter({
     intervalMs: BUG_LOG_INTERVAL_MS,
     keysMax: BUG_LOG_LINES_MAX,
@@ -58,7 +58,7 @@ export class RequestBugs {
   readonly metrics: Metrics = [
     defineMetrics({
       walrus_request_internal_errors_total: counter(
-        "Requests that failed because of a bug. The log has the stack trace.",
+        "Number of requests that failed because of a bug. See the log for stack traces.",
         () => this.count,
       ),
     }),
@@ -73,7 +73,7 @@ export class RequestBugs {
   report(error: unknown, fields: LogFields): void {
     this.count++;
     const stack = error instanceof Error ? error.stack ?? error.message : String(error);
-    // Not by the message: it may contain a client's values. The first frame alone may be an assertion's.
+    // Do not key by the message, which may contain client data. Use two frames, as the first may be in `assert`.
     const source = stack.match(/^ +at .*$/gm)?.slice(0, 2).join() ?? "";
     if (!this.#limiter.admit(this.#clock.nowMs(), source)) return;
     this.#logger.log("error", REQUEST_BUG_MESSAGE, { ...fields, total: this.count, error: stack });

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { type Logger, silentLogger } from "../../world/mod.ts";
 import { RequestBugs } from "./request_bugs.ts";
 
-Deno.test("RequestBugs counts each bug, and logs each source line once a minute", () => {
+Deno.test("RequestBugs counts each bug, and logs each source location once per minute", () => {
   const totals: unknown[] = [];
   const logger: Logger = {
     ...silentLogger,

@@ -1,25 +1,25 @@
 /**
- * The one type of setting, for topics, groups and nodes: its definition, its value types, and how its value is found.
+ * The definition of a setting for topics, groups and nodes, its value types, and the resolution of its value.
  *
- * A setting is one row in the table of its scope. The row is all that Kafka's config APIs, HTTP, the CLI, the console and
- * the reference need. Requests and metadata carry values as strings under the setting's name, so no codec knows a
- * setting. `setting_parser.ts` validates requests.
+ * A setting is one row in the table of its scope. Kafka's config APIs, HTTP, the CLI, the console and the reference
+ * documentation all derive from that row. Requests and metadata carry values as strings, keyed by the setting's name,
+ * so no codec depends on a specific setting. `setting_parser.ts` validates requests.
  *
- * | scope     | table                               |
- * | --------- | ----------------------------------- |
- * | `topic`   | `server/metadata/topic_settings.ts` |
- * | `group`   | `server/features/queues/queue_settings.ts`   |
- * | `node`    | `server/common/config.ts`           |
- * | `process` | `cli/process_settings.ts`           |
+ * | scope     | table                                      |
+ * | --------- | ------------------------------------------ |
+ * | `topic`   | `server/metadata/topic_settings.ts`        |
+ * | `group`   | `server/features/queues/queue_settings.ts` |
+ * | `node`    | `server/common/config.ts`                  |
+ * | `process` | `cli/process_settings.ts`                  |
  *
  * @module
  */
 
 import type { Durability } from "../../storage/mod.ts";
 
-/** Java's `Long.MAX_VALUE`. Kafka's clients write it for "never"; it is decoded as `Infinity`. */
+/** Java's `Long.MAX_VALUE`. Kafka clients use it to mean "never", and it decodes to `Infinity`. */
 export const LONG_MAX = "9223372036854775807";
-/** Maximum interval between two syncs, in milliseconds. */
+/** Maximum interval between syncs, in milliseconds. */
 const FSYNC_MS_MAX = 60_000;
 
 /** The type, unit and range of a setting's values. */
@@ -27,13 +27,13 @@ export interface SettingType<Value> {
   /** The name of the type in Kafka's `ConfigDef`. */
   readonly name: "boolean" | "double" | "list" | "long" | "string";
   readonly unit?: "bytes" | "bytes per second" | "milliseconds";
-  /** The range in words, for errors and the reference. */
+  /** Description of the valid values, for errors and the reference documentation. */
   readonly validValues: string;
   isValid(text: string): boolean;
   /** Converts a valid string. */
   decode(text: string): Value;
   encode(value: Value): string;
-  /** Returns the form in which a valid string is stored; `null`: it unsets the setting. Default: it is stored as given. */
+  /** Returns the canonical form of a valid string, or `null` to unset the setting. Default: stored unchanged. */
   readonly normalize?: ((text: string) => string | null) | undefined;
 }
 
@@ -41,25 +41,25 @@ export interface SettingType<Value> {
 export interface Setting<Value = unknown> {
   /** Kafka's name, or a name in its style. It is the same in all protocols, in metadata and in errors. */
   readonly name: string;
-  /** What has the setting. A `process` setting is an environment variable that a node doesn't report. */
+  /** The entity that the setting applies to. A `process` setting is an environment variable that is not reported. */
   readonly scope: "group" | "node" | "process" | "topic";
   readonly type: SettingType<Value>;
-  /** Absent if it depends on the node or the cluster. The description then says how. */
+  /** Absent if the default depends on the node or the cluster, in which case the description explains it. */
   readonly default?: Value;
   readonly description: string;
-  /** It is set when the topic is created or the node starts, and can't change at run time. */
+  /** Whether the setting is fixed at topic creation or node startup. */
   readonly isReadOnly?: boolean;
-  /** It has no effect. It is accepted and reported only because Kafka's tools copy and compare it. */
+  /** Whether the setting has no effect. It is accepted and reported only because Kafka tools copy and compare it. */
   readonly isIgnored?: boolean;
-  /** For a topic setting: the name of the node setting that is its default for new topics. */
+  /** Topic settings only: the name of the node setting that provides the default for new topics. */
   readonly nodeDefault?: string;
-  /** For a node setting: `walrus serve` has a flag for it, besides `--config`. See {@link flagOf}. */
+  /** Node settings only: whether `walrus serve` has a dedicated flag in addition to `--config`. See {@link flagOf}. */
   readonly hasFlag?: boolean;
 }
 
-/** The settings of one scope, by their identifiers in the code, in the order in which they are shown. */
+/** The settings of one scope, keyed by identifier, in display order. */
 export type SettingTable = Readonly<Record<string, Setting>>;
-/** Values by the names of their settings. A setting that is absent has its default. */
+/** Values keyed by setting name. An absent setting has its default value. */
 export type SettingValues = Readonly<Record<string, string>>;
 /** The values in a request; `null` resets a setting to its default. */
 export type SettingChanges = Readonly<Record<string, string | null>>;
@@ -68,7 +68,7 @@ export type ValuesOf<Table extends SettingTable> = {
   -readonly [Key in keyof Table]: ReturnType<Table[Key]["type"]["decode"]>;
 };
 
-/** Makes the table of a scope. */
+/** Creates the settings table of a scope. */
 export function defineSettings<const Rows extends Record<string, Omit<Setting, "scope">>>(
   scope: Setting["scope"],
   rows: Rows,
@@ -110,7 +110,7 @@ export function flagOf({ name }: Setting): string {
   return `--${name.replaceAll(".", "-")}`;
 }
 
-/** Where a value comes from, by precedence. `cluster`: set for all nodes. `static`: given at the node's start. */
+/** Sources of a value, highest precedence first. `cluster` is the cluster-wide default; `static` is set at startup. */
 const SOURCES = ["topic", "group", "node", "cluster", "static", "default"] as const;
 /** See {@link SOURCES}. */
 export type SettingSource = typeof SOURCES[number];
@@ -118,11 +118,11 @@ export type SettingSource = typeof SOURCES[number];
 /** A setting with its value, for one topic, group or node. */
 export interface DescribedSetting {
   readonly setting: Setting;
-  /** Its values by precedence, as Kafka's synonyms: the first one is in effect, the last one is the default. */
+  /** The values in order of precedence, like Kafka's synonyms. The first is in effect, and the last is the default. */
   readonly synonyms: readonly { readonly source: SettingSource; readonly value: string }[];
 }
 
-/** Describes all settings of a table. `sources.default` overrides the table's defaults, and must have those that it lacks. */
+/** Describes all settings of a table. `sources.default` overrides its defaults, and must supply any missing ones. */
 export function describeSettings(
   table: SettingTable,
   sources: Partial<Record<SettingSource, SettingValues>>,
@@ -137,34 +137,34 @@ export function describeSettings(
   });
 }
 
-/** The type of integers from `min` to `max`. With `Infinity` it takes any of Kafka's `long` values. */
+/** The type of integers from `min` to `max`. A `max` of `Infinity` accepts values up to `Long.MAX_VALUE`. */
 export function integer(min: number, max = Number.MAX_SAFE_INTEGER): SettingType<number> {
   return {
     name: "long",
     validValues: `an integer from ${min} to ${max === Infinity ? LONG_MAX : max}`,
-    // ⛔ The length is bounded: each node keeps the string in memory, and in its snapshots.
+    // ⛔ Bound the length, because every node stores the string in memory and in its snapshots.
     isValid: (text) => /^(0|-?[1-9]\d{0,18})$/.test(text) && +text >= min && +text <= max,
     decode: (text) => text === LONG_MAX ? Infinity : Number(text),
     encode: (value) => value === Infinity ? LONG_MAX : `${value}`,
   };
 }
 
-/** An {@link integer} that is a time. */
+/** An {@link integer} duration. */
 export function milliseconds(min: number, max?: number): SettingType<number> {
   return { ...integer(min, max), unit: "milliseconds" };
 }
 
-/** An {@link integer} that is a size. */
+/** An {@link integer} size. */
 export function byteCount(min: number, max?: number): SettingType<number> {
   return { ...integer(min, max), unit: "bytes" };
 }
 
-/** An {@link integer} that is a rate. */
+/** An {@link integer} rate. */
 export function bytesPerSecond(min: number): SettingType<number> {
   return { ...integer(min), unit: "bytes per second" };
 }
 
-/** The type of strings that pass a check. */
+/** The type of strings that satisfy a validator. */
 export function stringType(
   validValues: string,
   isValid: (text: string) => boolean,

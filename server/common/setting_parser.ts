@@ -8,9 +8,9 @@ import { InvalidSettingError } from "./errors.ts";
 import type { SettingChanges, SettingTable, SettingType } from "./setting.ts";
 
 /**
- * Returns the changes, with their values as they are stored.
+ * Validates and normalizes changes to settings.
  *
- * @param entries Names with values; `null` resets a setting to its default.
+ * @param entries Pairs of name and value. `null` resets a setting to its default.
  * @throws {InvalidSettingError} if a setting is not in the table, or its value is invalid.
  */
 export function parseSettings(
@@ -25,10 +25,12 @@ export function parseSettings(
       const text = value === null ? null : parseValue(type, { name, value: `${value}` });
       changes[name] = text !== null && type.normalize ? type.normalize(text) : text;
     } else if (value !== null) {
-      // Resetting an unknown setting is no error: MirrorMaker resets all settings that Kafka has.
+      // Resetting an unknown setting is not an error, because MirrorMaker resets every Kafka setting.
       const known = settings.flatMap((setting) => setting.isIgnored ? [] : setting.name).join(", ");
       throw new InvalidSettingError(
-        `${name}=${value} is not supported. The ${settings[0]!.scope} settings are: ${known}`,
+        `unsupported setting ${name}=${value}: the supported ${
+          settings[0]!.scope
+        } settings are ${known}`,
       );
     }
   }
@@ -36,7 +38,7 @@ export function parseSettings(
 }
 
 /**
- * Returns the valid string. As in Kafka's `ConfigDef`, it is trimmed, and a boolean has any case: Python writes `False`.
+ * Validates a value. As in Kafka's `ConfigDef`, it is trimmed, and booleans are case-insensitive (Python's `False`).
  *
  * @throws {InvalidSettingError}
  */
@@ -46,5 +48,7 @@ export function parseValue(
 ): string {
   const text = (type.name === "boolean" ? value.toLowerCase() : value).trim();
   if (type.isValid(text)) return text;
-  throw new InvalidSettingError(`${name}=${value} is invalid: expected ${type.validValues}`);
+  throw new InvalidSettingError(
+    `invalid value "${value}" for ${name}: expected ${type.validValues}`,
+  );
 }

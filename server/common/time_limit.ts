@@ -1,12 +1,12 @@
 /**
- * Waiting with a time limit.
+ * Waits for a promise with a timeout.
  *
  * @module
  */
 
 import type { Clock } from "../../world/mod.ts";
 
-/** Whether `work` finished within the limit. Throws its error, unless that comes after the limit. */
+/** Resolves with whether `work` finished before the timeout. Rejects if `work` fails before the timeout. */
 export function withLimit(
   clock: Clock,
   limitMs: number,

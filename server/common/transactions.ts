@@ -1,19 +1,19 @@
 /**
- * What the coordinator of transactions and the leaders of partitions say to each other (spec/DECISIONS.md, 54).
+ * The interface between the transaction coordinator and partition leaders (docs/internals/transactions.md).
  *
  * @module
  */
 
 import { asInt32, asU32, type Random, sha256Of } from "../../world/mod.ts";
 
-/** A random id for a producer: 63 bits. */
+/** Returns a random 63-bit producer id. */
 export function newProducerId(random: Random): bigint {
   return BigInt(random.nextU32() >>> 1) << 32n | BigInt(random.nextU32());
 }
 
 /**
- * The producer ids that one cluster gives to transactional producers: a tag of 15 bits that follows from the cluster's id, and
- * 48 random bits. A restored cluster has another tag, so it recognizes a producer from before the restore (M9).
+ * Generates the ids of transactional producers: a 15-bit tag derived from the cluster id, and 48 random bits. A
+ * restored cluster has a different tag, so it recognizes producers from before the restore (M9).
  */
 export class TransactionalProducerIds {
   readonly tag: bigint;
@@ -31,8 +31,9 @@ export class TransactionalProducerIds {
 }
 
 /**
- * Names a transaction: the number of the coordinator's segment, and a running number in it. ⛔ It only grows, and is never
- * 0. With the old protocol all transactions of a producer have the same epoch, so a late message could hit the next one.
+ * Identifies a transaction by the coordinator's segment number and a serial number within that segment. ⛔ It increases
+ * monotonically and is never 0. In the old transaction protocol, a producer's transactions share one epoch, so without
+ * this number a late message could affect the next transaction.
  */
 export type TransactionNumber = bigint;
 
@@ -41,83 +42,83 @@ export function transactionNumber(segment: number, serial: number): TransactionN
   return BigInt(asInt32(segment)) << 32n | BigInt(asU32(serial));
 }
 
-/** The number of the coordinator's segment. Kafka's markers and tools call it the coordinator's epoch. */
+/** Returns the coordinator's segment number. Transaction markers and Kafka tools call it the coordinator epoch. */
 export function coordinatorEpochOf(transaction: TransactionNumber): number {
   return Number(transaction >> 32n);
 }
 
-/** A partition of one topic, and not of a later one with the same name. */
+/** A partition with its topic epoch, which distinguishes it from that of a re-created topic. */
 export interface PartitionWithEpoch {
   /** See `partition_name.ts`. */
   readonly partition: string;
   readonly topicEpoch: number;
 }
 
-/** What a request with transactional batches says besides them. */
+/** The transaction context of a request with transactional batches. */
 export interface TransactionalWrite {
   readonly transactionalId: string;
-  /** The new protocol: the batch itself adds its partition to the transaction. */
+  /** Whether the batch implicitly adds its partition to the transaction, as in the new transaction protocol. */
   readonly mayAdd: boolean;
 }
 
-/** A partition's leader has the first batch of a producer that has no open transaction there. */
+/** A leader's request to the coordinator, sent for a producer's first batch without an open transaction there. */
 export interface TransactionJoin extends PartitionWithEpoch, TransactionalWrite {
   readonly producerId: bigint;
   readonly producerEpoch: number;
 }
 
 /**
- * Asks the coordinator, wherever it is. Resolves with the producer's open transaction, once a committed entry says that the
- * partition belongs to it. It settles within the time limit of a request, and may be repeated.
+ * Calls the coordinator, which may be remote. Resolves with the producer's open transaction once the partition's
+ * membership in it is committed. It is idempotent, and settles within the request timeout.
  *
- * @throws {ProducerFencedError | UnknownProducerError | InvalidTransactionStateError | TransactionEndingError} or the
- * `RemoteError` with such a code. After any other error the producer sends its batch again.
+ * @throws {ProducerFencedError | UnknownProducerError | InvalidTransactionStateError | TransactionEndingError} or a
+ * `RemoteError` with such a code. After any other error, the producer retries its batch.
  */
 export type JoinTransaction = (join: TransactionJoin) => Promise<TransactionNumber>;
 
-/** The coordinator's decision, for one partition. */
+/** The coordinator's commit or abort decision for one partition. */
 export interface TransactionEnd extends PartitionWithEpoch {
   readonly producerId: bigint;
-  /** The producer's newest epoch. From here on the partition refuses older ones. */
+  /** The producer's latest epoch. From now on, the partition rejects older epochs. */
   readonly producerEpoch: number;
   readonly transaction: TransactionNumber;
   readonly isCommit: boolean;
 }
 
-/** What a partition knows of a producer. */
+/** A producer's state in one partition. */
 export interface ProducerDescription {
   readonly producerId: bigint;
   readonly producerEpoch: number;
-  /** Sequence number of its last message; −1: none in this epoch. */
+  /** Sequence number of the last message, or −1 if there is none in this epoch. */
   readonly lastSequence: number;
-  /** For how long it has sent nothing, milliseconds. */
+  /** Time since the producer's last write, in milliseconds. */
   readonly silentMs: number;
-  /** Its newest transaction here, open or ended; 0: none. */
+  /** The producer's latest transaction in this partition, open or completed, or 0 if there is none. */
   readonly transaction: TransactionNumber;
-  /** Offset of the first message of that transaction; `null`: it isn't open. */
+  /** First offset of that transaction, or `null` if it is not open. */
   readonly openFrom: number | null;
-  /** For how long it has been open, milliseconds; 0: it isn't. */
+  /** How long that transaction has been open, in milliseconds, or 0 if it is not open. */
   readonly openMs: number;
 }
 
 /** A transaction that is open in a partition. */
 export interface OpenTransaction extends PartitionWithEpoch, ProducerDescription {
   readonly openFrom: number;
-  /** Offset after the partition's last committed message. Readers of committed messages wait for what lies between. */
+  /** The high watermark. `read_committed` consumers cannot read from `openFrom` to here yet. */
   readonly endOffset: number;
 }
 
-/** What the coordinator, administrators and reports ask of partitions, wherever their leaders are. */
+/** Operations on local or remote partition leaders, for the coordinator, admin requests and status reports. */
 export interface TransactionPartitions {
   /**
-   * Resolves when the end is committed in the partition, or the partition is deleted. All calls of one turn for one node
-   * travel together. It rejects after the time limit of a request, or on a failure: then call it again.
+   * Writes a transaction marker. Resolves when it is committed or the partition is deleted. Calls to one node in the
+   * same event loop turn are batched. Rejects on a failure or after the request timeout, and the caller must retry.
    *
-   * An administrator aborts a transaction this way, too, with the number and the epoch that {@link producers} gives.
+   * An admin request also aborts a transaction this way, using the number and epoch from {@link producers}.
    */
   end(end: TransactionEnd): Promise<void>;
   /** @throws {UnknownTopicError | UnavailableError} */
   producers(partition: string): Promise<ProducerDescription[]>;
-  /** The oldest open transaction of each partition that this node leads, as far as it knows them now. */
+  /** Returns the oldest known open transaction of each partition that this node leads. */
   oldestOpenHere(): OpenTransaction[];
 }

@@ -1,6 +1,6 @@
 /**
- * Unsigned integers of variable length (LEB128), up to 2^53 − 1: seven bits in each byte, the lowest first. The highest
- * bit of a byte says that another one follows.
+ * Variable-length unsigned integers (LEB128), up to 2^53 − 1. Each byte holds seven bits, least significant first. The
+ * high bit is the continuation flag.
  *
  * @module
  */
@@ -10,14 +10,14 @@ import { type ByteReader, type ByteWriter, MalformedError } from "../../world/mo
 /** Maximum length of one integer. */
 export const VARINT_BYTES_MAX = 8;
 
-/** Appends `value` in as few bytes as it needs. */
+/** Appends `value` in its shortest encoding. */
 export function writeVarint(writer: ByteWriter, value: number): void {
   let rest = value;
   for (; rest >= 128; rest = Math.floor(rest / 128)) writer.u8(rest % 128 + 128);
   writer.u8(rest);
 }
 
-/** @throws {MalformedError} if the integer is too large, or the bytes end inside it. */
+/** @throws {MalformedError} if the integer is too large or truncated. */
 export function readVarint(reader: ByteReader): number {
   for (let bytes = 0, unit = 1, value = 0; bytes < VARINT_BYTES_MAX; bytes++, unit *= 128) {
     const byte = reader.u8();
@@ -25,5 +25,5 @@ export function readVarint(reader: ByteReader): number {
     if (!Number.isSafeInteger(value)) break;
     if (byte < 0x80) return value;
   }
-  throw new MalformedError("A number is above 2^53 − 1.");
+  throw new MalformedError("A varint exceeds 2^53 − 1.");
 }

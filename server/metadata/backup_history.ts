@@ -1,5 +1,5 @@
 /**
- * What metadata knows of the backup's folder: its name, the cluster's claims on it, and what is wrong with it. Pure.
+ * The backup's state in metadata: its prefix in the bucket, the cluster's claims on it, and known corruption. No I/O.
  * `server/features/backup/claims.ts` explains claims.
  *
  * @module
@@ -7,30 +7,30 @@
 
 import type { CommandOf } from "./command.ts";
 
-/** Number of claims that metadata remembers. An older claim in the bucket can't be attributed to this cluster. */
+/** Number of claims retained in metadata. An older claim in the bucket can't be attributed to this cluster. */
 export const CLAIMS_MAX = 128;
-/** Maximum number of earlier folders that wait to be closed. */
+/** Maximum number of previous prefixes that are waiting to be closed. */
 const UNCLOSED_MAX = 16;
 
-/** The state of the backup's folder. Each command replaces the whole value. */
+/** The state of the backup. Immutable: each command replaces the value. */
 export interface BackupHistory {
-  /** The folder's name is the cluster id, followed by this. It is empty for the first folder. */
+  /** The backup prefix is the cluster id followed by this suffix. Empty for the first prefix. */
   readonly suffix: string;
-  /** Suffixes of earlier folders that may not be closed yet. The first claim on the new folder empties this. */
+  /** Suffixes of previous prefixes that may still be open. The first claim on the new prefix clears the list. */
   readonly unclosed: readonly string[];
-  /** Number of claims on the folder so far. */
+  /** Number of claims made on the prefix. */
   readonly claimCount: number;
-  /** Random tokens of the newest claims, the oldest first. */
+  /** Random tokens of the most recent claims, oldest first. */
   readonly tokens: readonly string[];
-  /** Evidence that another cluster with this id uses the folder; `null`: there is none. Only a new folder ends it. */
+  /** Evidence that another cluster with the same id uses the prefix, or `null`. Only `moveBackup` clears it. */
   readonly conflict: string | null;
-  /** Why the newest restore point can't be restored until the cluster has repaired it; `null`: no damage is known. */
+  /** Describes corruption that makes the latest restore point unusable until it is repaired, or `null`. */
   readonly damage: string | null;
-  /** Some objects that are missing or damaged, and that no node can upload again. */
+  /** A sample of the missing or corrupt objects that no node can upload again. */
   readonly missing: readonly string[];
 }
 
-/** The history of a new or restored cluster. */
+/** The initial state for a new or restored cluster. */
 export const NEW_BACKUP_HISTORY: BackupHistory = {
   suffix: "",
   unclosed: [],
@@ -41,12 +41,12 @@ export const NEW_BACKUP_HISTORY: BackupHistory = {
   missing: [],
 };
 
-/** The folder of the bucket that the cluster writes to. */
+/** Returns the prefix in the bucket that the cluster writes to. */
 export function backupFolderOf(state: { backup: BackupHistory }, clusterId: string): string {
   return clusterId + state.backup.suffix;
 }
 
-/** Applies a command. Returns why it is refused; `null`: it isn't. A repeated command has no second effect. */
+/** Applies a backup command idempotently. Returns the rejection reason, or `null` on success. */
 export function applyBackupCommand(
   state: { backup: BackupHistory },
   command: CommandOf<
@@ -55,7 +55,7 @@ export function applyBackupCommand(
 ): string | null {
   const { backup } = state;
   if (command.kind === "moveBackup" && command.newSuffix === backup.suffix) return null;
-  if (command.suffix !== backup.suffix) return "the backup has moved to a new folder";
+  if (command.suffix !== backup.suffix) return "the backup has moved to a new prefix";
   switch (command.kind) {
     case "claimBackup": {
       if (backup.conflict !== null) return backup.conflict;
@@ -73,7 +73,7 @@ export function applyBackupCommand(
       return null;
     case "moveBackup": {
       const unclosed = [...backup.unclosed, backup.suffix].slice(0, UNCLOSED_MAX);
-      // Offloaded segments that the old folder has lost are still lost.
+      // Offloaded segments that were missing under the old prefix are still missing.
       const { missing } = backup;
       state.backup = { ...NEW_BACKUP_HISTORY, suffix: command.newSuffix, unclosed, missing };
       return null;

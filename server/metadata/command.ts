@@ -1,14 +1,14 @@
 /**
- * The commands of the metadata state machine: what each does, and one table for its type and its bytes. Snapshots share some
- * fields with them.
+ * The commands of the metadata state machine. One table defines the type and the encoding of each command. Snapshots
+ * reuse some of the field codecs.
  *
  * | bytes | field |
  * | ----- | ----- |
- * | 1 | format, 1 to {@link METADATA_FORMAT} |
- * | 1 | kind: its place in {@link COMMANDS} |
- * | … | its fields |
+ * | 1 | metadata version, 1 to {@link METADATA_FORMAT} |
+ * | 1 | kind: its index in {@link COMMANDS} |
+ * | … | the command's fields |
  *
- * A cluster writes a format only after all of its nodes can read it: see `raiseFormat`.
+ * A cluster writes a metadata version only after all nodes can read it. See `raiseFormat`.
  *
  * @module
  */
@@ -31,7 +31,7 @@ import {
   ByteWriter,
   type Field,
   list,
-  listOfFew,
+  dictionaryList,
   MalformedError,
   mapped,
   oneOf,
@@ -47,49 +47,49 @@ import {
 import { rangeSummary, unfoldedSegment } from "./folded_fields.ts";
 
 /**
- * The newest format of commands and snapshots. Raise it when a kind or a field is added after the first release, and let
- * the codecs read and write the older ones, too. ⛔ Each format has the number of the protocol version that comes with it
- * (`tooOldText` in `membership/admission.ts`).
+ * The latest metadata version, for commands and snapshots. After the first release, increment it when you add a command
+ * or a field, and keep the codecs able to read and write older versions. ⛔ A metadata version has the same number as
+ * the protocol version that introduces it (see `tooOldText` in `cluster/membership/admission.ts`).
  */
 export const METADATA_FORMAT = 1;
 
-/** A node's addresses, and its data directory. */
+/** A node's registration: its addresses and the identity of its data directory. */
 export interface NodeInfo {
   id: number;
-  /** UUID made with the node's data directory. */
+  /** UUID generated when the node's data directory was created. */
   incarnation: string;
   raftHost: string;
   raftPort: number;
-  /** Where clients reach the node's first listener for them. */
+  /** Advertised host of the first client listener. */
   clientHost: string;
   clientPort: number;
-  /** Where they reach its other listeners, in their order. Default: it has none. */
+  /** Advertised addresses of the other client listeners, in order. Default: none. */
   otherClientAddresses?: readonly Address[];
-  /** The data centre or rack that the node is in. Default: unknown. */
+  /** The node's data center or rack. Default: unknown. */
   zone?: string;
-  /** The machine that the node runs on. Default: unknown. */
+  /** The host that the node runs on. Default: unknown. */
   machine?: string;
-  /** UUID made at each start of the node. */
+  /** UUID generated each time the node starts. */
   nodeEpoch: string;
-  /** New secrets are encrypted for this key (membership/sealed_secret.ts). Missing until a restored node starts. */
+  /** Key that new cluster secrets are encrypted with (`sealed_secret.ts`). Absent until a restored node starts. */
   publicKey?: string;
 }
 
-/** What proves a password by one mechanism, without telling it. */
+/** The SCRAM keys that verify a password for one mechanism. They don't reveal the password. */
 export interface ScramCredential extends ScramKeys {
   readonly mechanism: ScramMechanism;
 }
 
 /**
- * Where clients of a listener reach the node; the first listener has the number 0. A node without such a listener is
- * reached at its first one, if at all.
+ * Returns the node's advertised address for a listener, given by its zero-based index. Falls back to the first listener
+ * if the node doesn't have that one.
  */
 export function clientAddressOf(node: NodeInfo, listener: number): Address {
   const first = { host: node.clientHost, port: node.clientPort };
   return node.otherClientAddresses?.[listener - 1] ?? first;
 }
 
-/** A node, also in snapshots and join calls. */
+/** Codec for {@link NodeInfo}. Snapshots and join requests also use it. */
 export const nodeInfo: Field<NodeInfo> = mapped(
   struct<Required<NodeInfo>>({
     id: u32,
@@ -116,7 +116,7 @@ export const nodeInfo: Field<NodeInfo> = mapped(
   },
 );
 
-/** `null`: the nodes' default. */
+/** Codec for a topic's durability. `null` selects the node's default. */
 export const durability: Field<Durability | null> = orNull(
   mapped<Durability, { kind: "each" | "none" | "ms"; ms: number }>(
     struct({ kind: oneOf(["each", "none", "ms"]), ms: u32 }),
@@ -129,21 +129,21 @@ export const durability: Field<Durability | null> = orNull(
 );
 
 /**
- * How much of a topic is kept at least. A sealed segment is deleted when all limits are met without it. `null`: no such
- * limit. Without any limit, everything is kept.
+ * The minimum amount of data to retain for a topic. A sealed segment is deleted once the remaining segments satisfy all
+ * limits. `null` disables a limit. If no limit is set, all data is retained.
  */
 export interface Retention {
   /** Payload bytes. */
   bytes: number | null;
-  /** Time since the segment was sealed, milliseconds. */
+  /** Time since the segment was sealed, in milliseconds. */
   ms: number | null;
   entries: number | null;
 }
 
-/** Everything is kept. */
+/** Unlimited retention. */
 export const KEEP_ALL: Retention = { bytes: null, ms: null, entries: null };
 
-/** How settings are sent and stored. */
+/** Codec for settings, as a list of name-value pairs. */
 export const topicSettings: Field<SettingValues> = mapped(
   list(struct({ name: string, value: string })),
   {
@@ -152,7 +152,7 @@ export const topicSettings: Field<SettingValues> = mapped(
   },
 );
 
-/** What proves a user's password. */
+/** Codec for a user's SCRAM credentials. */
 export const credentials: Field<readonly ScramCredential[]> = list(struct<ScramCredential>({
   mechanism: oneOf(["SCRAM-SHA-256", "SCRAM-SHA-512"]),
   iterations: u32,
@@ -161,7 +161,7 @@ export const credentials: Field<readonly ScramCredential[]> = list(struct<ScramC
   serverKey: bytes,
 }));
 
-/** What a user may take. */
+/** Codec for a user's quota. */
 export const quota: Field<Quota> = struct<Quota>({
   inBytesPerSecond: orNull(u64),
   outBytesPerSecond: orNull(u64),
@@ -170,7 +170,7 @@ export const quota: Field<Quota> = struct<Quota>({
   groupBytes: orNull(u64),
 });
 
-/** The rights of a name. */
+/** Codec for the ACLs of one principal. */
 export const rights: Field<readonly AclBinding[]> = list(struct<AclBinding>({
   operation: oneOf(OPERATIONS),
   resource: oneOf(RESOURCES),
@@ -178,23 +178,23 @@ export const rights: Field<readonly AclBinding[]> = list(struct<AclBinding>({
   name: string,
 }));
 
-/** Numbers of nodes. */
+/** Codec for a list of node ids. */
 export const nodeIds: Field<readonly number[]> = list(u32);
 
-/** For each partition, the nodes that a client wants it on: see `PartitionInfo.assigned`. */
+/** The requested replica assignment of each partition. See `PartitionInfo.assigned`. */
 export type Assignments = readonly (readonly number[])[];
 
-/** The nodes of a new partition. */
+/** The initial placement of a new partition. */
 export interface FirstNodes {
-  /** Of its first segment. The leader is one of the replicas. */
+  /** Leader of the first segment. It must be one of `replicas`. */
   leader: number;
   replicas: readonly number[];
   /** See `PartitionInfo.assigned`. */
   assigned?: readonly number[];
 }
 
-/** Thousands of partitions share a few. */
-const segmentNodes: Field<readonly FirstNodes[]> = listOfFew(mapped(
+/** Dictionary-encoded, because thousands of partitions share a few placements. */
+const segmentNodes: Field<readonly FirstNodes[]> = dictionaryList(mapped(
   struct<Required<FirstNodes>>({ leader: u32, replicas: nodeIds, assigned: nodeIds }),
   {
     from: (nodes: FirstNodes) => ({ assigned: [], ...nodes }),
@@ -207,25 +207,25 @@ const repair = struct({
   segment: u32,
   node: u32,
   /**
-   * ⛔ `SegmentInfo.replicaChanges` from before the nodes were asked what they hold. If it has changed since, the
-   * command is refused, since the replies were about other replicas (spec/DECISIONS.md, 28).
+   * ⛔ The value of `SegmentInfo.replicaChanges` before the proposer queried the replicas. The command is rejected if
+   * the value has changed, because the responses then describe a stale replica set.
    */
   expectedChanges: u32,
 });
 
-/** A segment's object in the bucket: see `SegmentInfo.stored` and `SegmentInfo.sha256`. */
+/** Identifies a segment's object in the bucket. See `SegmentInfo.stored` and `SegmentInfo.sha256`. */
 export interface StoredObject {
   readonly folder: string;
   readonly sha256: string;
 }
 
-/** Names a log that compaction writes. */
+/** Identifies a log written by compaction. */
 const REWRITE = { partition: string, topicEpoch: u32, generation: u32 };
 
-/** Names a folded range. A trim changes neither its last segment nor its manifest. */
+/** Identifies a folded range. Retention changes neither its last segment nor its manifest. */
 const MANIFEST = { partition: string, lastNumber: u32, sha256: sha256Field };
 
-/** Names the logs of sealed segments, with the digests of their objects: see `SegmentInfo.sha256`. */
+/** Identifies the logs of sealed segments and the digests of their objects. See `SegmentInfo.sha256`. */
 const logs = list(
   struct({ partition: string, segment: u32, generation: u32, sha256: orNull(sha256Field) }),
 );
@@ -233,205 +233,205 @@ const logs = list(
 const NEW_TOPIC = {
   topic: string,
   replicationFactor: u32,
-  /** When an append is durable on a replica. */
+  /** The fsync policy of the topic's replicas. */
   durability,
   partitions: segmentNodes,
   /**
-   * 1, or, after a topic of that name was deleted, a number after all segments of all its partitions. With any other
-   * number the command does nothing. ⛔ A number is never used twice: old records and fences may still be on some disk.
+   * 1, or for a re-created topic a number above all segments of the deleted topic. Any other value makes the command a
+   * no-op. ⛔ Segment numbers are never reused, because old records and fences may still exist on some disk.
    */
   firstSegment: u32,
   settings: topicSettings,
-  /** Whose share its partitions are part of: a user, or another caller's name. "": the cluster itself, or unknown. */
+  /** The principal whose partition quota the topic counts against. Empty for internal topics, or if unknown. */
   owner: string,
 };
 
-/** The fields of each command. ⛔ Add a new one at the end: its place is its number. */
+/** The fields of each command. ⛔ Add new commands at the end, because a command is encoded by its index. */
 const COMMANDS = {
-  /** Registers a node, or its new addresses and node epoch. Refused for another incarnation. */
+  /** Registers a node, or updates its addresses and node epoch. Rejected if the id has a different incarnation. */
   registerNode: nodeInfo,
   /**
-   * Creates a topic with the first segments of its partitions. Does nothing if the topic exists. Refused if the owner
-   * can't have so many partitions.
+   * Creates a topic and the first segment of each partition. No-op if the topic exists. Rejected if it would exceed the
+   * owner's partition quota.
    */
   createTopic: struct(NEW_TOPIC),
   /**
-   * ⛔ Seals exactly this segment at exactly `count` entries, if it is in the expected state, and opens the next one. The
-   * same command twice has one effect.
+   * ⛔ Seals the given segment at exactly `count` messages, if it is in the expected state, and opens the next segment.
+   * Applying the command twice has the same effect as applying it once.
    *
-   * Why it names the node epoch:
-   * 1. The only replica's leader proposes a seal at 10 entries, and dies.
-   * 2. It restarts, appends entry 11 and acknowledges it.
-   * 3. If the old proposal were accepted now, entry 11 would be lost.
+   * The node epoch prevents this race:
+   * 1. The leader of a segment with one replica proposes a seal at 10 messages, and crashes.
+   * 2. It restarts, appends message 11 and acknowledges it.
+   * 3. If the old proposal were accepted now, message 11 would be lost.
    */
   sealSegment: struct({
     partition: string,
     segment: u32,
     /**
-     * For a rollover: the leader's node epoch. The segment must be open and led by it. `null` for a recovery: its seal
-     * must have begun.
+     * For a rollover, the leader's node epoch; the segment must be open and led by that epoch. For a recovery, `null`;
+     * `beginSeal` must have been applied.
      */
     expectedNodeEpoch: orNull(string),
-    /** Entries. */
+    /** Number of messages. */
     count: u64,
-    /** Entries and control records: where the segment's log ends on every replica. */
+    /** Number of messages and control records. The segment's log ends at this position on every replica. */
     length: u64,
-    /** Payload bytes of all entries, for reports. */
+    /** Total payload bytes of the messages, for status reports. */
     bytes: u64,
-    /** Set by a recovery if too few replicas were certain. It is always shown, never silent. */
+    /** Set by a recovery if too many replicas were uncertain. Possible data loss is always reported. */
     mayHaveLost: bool,
-    /** The shared cursor at the end of the segment: offset of the entry that the next plain `GET` returns. */
+    /** The shared cursor at the end of the segment: the offset that the next `GET` returns. */
     cursor: u64,
     nextLeader: u32,
     nextReplicas: nodeIds,
-    /** Time of the seal by the proposer's clock, milliseconds since 1970. */
+    /** Time of the seal on the proposer's clock, in Unix milliseconds. */
     sealedMs: u64,
-    /** The largest timestamp of a message in the segment, milliseconds since 1970; −1: unknown, or none. */
+    /** Largest message timestamp in the segment, in Unix milliseconds, or −1 if there is none or it is unknown. */
     timestampMsMax: timestamp,
-    /** Whether the end of the segment's log knows producers: `PartitionInfo.producersSegment`. */
+    /** Whether the segment's log contains producer state. See `PartitionInfo.producersSegment`. */
     hasProducers: bool,
-    /** Whether the segment has a record with the queues: `PartitionInfo.queuesSegment`. */
+    /** Whether the segment's log contains a queue snapshot. See `PartitionInfo.queuesSegment`. */
     hasQueues: bool,
-    /** With queues: `PartitionInfo.listsFrom`. */
+    /** The new `PartitionInfo.listsFrom`. Used only with `hasQueues`. */
     listsFrom: orNull(u32),
-    /** Bytes of control records that `bytes` leaves out. See `SegmentInfo.stateBytes`. */
+    /** Bytes of control records that are not included in `bytes`. See `SegmentInfo.stateBytes`. */
     extraBytes: u64,
-    /** With producers: first offset of the oldest transaction that is open at the segment's end; `null`: none is. */
+    /** First offset of the oldest transaction open at the segment's end, or `null`. Used only with `hasProducers`. */
     firstUnstableOffset: orNull(u64),
-    /** With producers: first offset of the oldest transaction that was aborted in the segment; `null`: none was. */
+    /** First offset of the oldest transaction aborted in the segment, or `null`. Used only with `hasProducers`. */
     abortedFrom: orNull(u64),
   }),
   /**
-   * ⛔ From now on the segment's leader must stop, if it is still running, and only a recovery can seal the segment. Does
-   * nothing unless the segment is open.
+   * ⛔ Starts a recovery. The segment's leader must stop if it is still running, and only a recovery can seal the segment
+   * from then on. Has no effect unless the segment is open.
    */
   beginSeal: struct({ partition: string, segment: u32 }),
-  /** From now on the node gets nothing new, and its replicas are moved to other nodes. */
+  /** Stops placing new segments on the node, and moves its replicas to other nodes. */
   drainNode: nodeId,
-  /** Removes a drained node. Refused while it holds a segment. */
+  /** Removes a drained node. Rejected while the node has a replica. */
   removeNode: nodeId,
-  /** Adds a node that holds a complete, checked replica of a sealed segment. Does nothing if it is in the set. */
+  /** Adds a node with a complete, verified copy to a sealed segment's replica set. No-op if it is already a member. */
   addReplica: repair,
-  /** Removes a node from a sealed segment's replica set. ⛔ Refused for the last replica. */
+  /** Removes a node from a sealed segment's replica set. ⛔ Rejected for the last replica. */
   dropReplica: repair,
-  /** From now on the cluster writes this format, since all of its nodes can read it. It never goes back. */
+  /** Upgrades the metadata version, once all nodes support it. The version never decreases. */
   raiseFormat: struct({ format: u8 }),
   /**
-   * Deletes the topic with all its partitions. Does nothing if the name belongs to another topic now, by
-   * `TopicInfo.topicEpoch`.
+   * Deletes a topic and its partitions. No-op if `TopicInfo.topicEpoch` differs, which means that the topic was
+   * re-created.
    */
   deleteTopic: struct({ topic: string, topicEpoch: u32 }),
   /**
-   * Deletes the partition's sealed segments before `firstSegment`. With a `firstOffset` it hides the entries of those that
-   * `producersSegment` or `queuesSegment` protect. The partition's leader deletes them later.
+   * Deletes the partition's sealed segments before `firstSegment`. With a `firstOffset`, the segments that
+   * `producersSegment` or `queuesSegment` protect remain below the log start offset. The leader deletes them later.
    */
   trimPartition: struct({
     partition: string,
     firstSegment: u32,
     /**
-     * Also hides entries of the segment `firstSegment` before this offset in the partition; 0: none. ⛔ The proposer has
-     * checked that it isn't behind the last committed entry.
+     * The new log start offset, which lies in `firstSegment`, or 0 for none. ⛔ The proposer has checked that it doesn't
+     * exceed the high watermark.
      */
     firstOffset: u64,
   }),
-  /** Changes the topic's settings. Does nothing if the name belongs to another topic now. */
+  /** Changes a topic's settings. No-op if the topic was re-created. */
   changeSettings: struct({
     topic: string,
     topicEpoch: u32,
     settings: topicSettings,
     /**
-     * ⛔ What the client saw. Only what it changes of that is changed: another client may have changed the rest meanwhile.
+     * ⛔ The settings that the client read. Only the difference is applied, which preserves concurrent changes.
      */
     before: topicSettings,
   }),
   /**
-   * Like `drainNode`, for a node that will never come back: recoveries don't wait for it. ⛔ Records that only this node had
-   * acknowledged are lost by that, and each seal says so.
+   * Like `drainNode`, for a node that is permanently down. Recoveries stop waiting for it. ⛔ Records that exist only on
+   * this node are lost, and each affected seal is marked as possible data loss.
    */
   declareNodeLost: nodeId,
   /**
-   * Gives a topic more partitions, behind the ones that it has. Does nothing if the name belongs to another topic now, or
-   * if the topic doesn't have `from` partitions. They are part of the share of the topic's owner, whoever adds them.
+   * Adds partitions to a topic. No-op if the topic was re-created, or if its partition count is not `from`. The new
+   * partitions count against the quota of the topic's owner, not that of the caller.
    */
   addPartitions: struct({ topic: string, topicEpoch: u32, from: u32, partitions: segmentNodes }),
-  /** Creates a user, or changes the given fields. */
+  /** Creates a user, or updates the non-null fields of an existing one. */
   putUser: struct({
     name: string,
-    /** ⛔ They replace all others: no old password stays valid by another mechanism. `null`: as before. */
+    /** ⛔ Replaces the credentials of all mechanisms, so that no old password stays valid. `null` keeps them. */
     credentials: orNull(credentials),
     quota: orNull(quota),
-    /** Random bytes. Those of the first user become `UserTable.secret`. */
+    /** Random bytes. The value for the first user becomes `UserTable.secret`. */
     secret: bytes,
-    /** Refused if the user has another version; 0: if there is such a user. `null`: any. */
+    /** The user's expected version. 0 requires that the user doesn't exist, and `null` skips the check. */
     expectedVersion: orNull(u64),
   }),
-  /** Removes a user with its rights. Refused for the last one: without users, everybody has access. */
+  /** Removes a user and its ACLs. Rejected for the last user, because that would disable authentication. */
   removeUser: struct({ name: string }),
-  /** Changes the rights of a name. Those that it has already, or never had, change nothing. */
+  /** Adds and removes ACLs of a principal. Adding an existing ACL or removing an absent one is a no-op. */
   alterAcls: struct({ user: string, add: rights, remove: rights }),
   /**
-   * Gives the partition's next generation to a log that is to replace `segment`, and perhaps some behind it. Ends the
-   * rewrite before it. ⛔ The log is created only after this: nodes delete logs of generations that have passed.
+   * Allocates the partition's next generation for a log that will replace `segment` and possibly later segments. Cancels
+   * the previous rewrite. ⛔ Create the log only afterwards, because nodes delete logs of superseded generations.
    */
   beginRewrite: struct({ ...REWRITE, segment: u32, node: u32, nodeEpoch: string }),
   /**
-   * Swaps the log in for adjacent sealed segments. ⛔ Refused unless its rewrite is still the one that has begun, the
-   * segments are what it names, and a majority holds it.
+   * Atomically replaces adjacent sealed segments with the new log. ⛔ Rejected unless the rewrite is still the current
+   * one, the segments are unchanged, and a majority of the replicas has the log.
    */
   replaceSegments: struct({
     ...REWRITE,
     segments: list(struct({ number: u32, generation: u32 })),
-    /** Offsets of the log, gaps included. */
+    /** Number of offsets in the log, including gaps. */
     count: u64,
     bytes: u64,
     timestampMsMax: timestamp,
-    /** ⛔ Each of them holds the whole log, synced, with the same digest. */
+    /** ⛔ Each of these nodes has synced the complete log, with the same digest. */
     replicas: nodeIds,
-    /** Up to this segment, a later one knows the producers and the queues, too; 0: none. */
+    /** Producer and queue state up to this segment has been copied to a later segment. 0 if none has. */
     carriedOver: u32,
-    /** Whether the log has all committed messages of the segments. Then the topic needn't be compacted. */
+    /** Whether the log retains all committed messages. If so, the topic doesn't have to be a compacted topic. */
     keepsMessages: bool,
-    /** The log's object in the bucket; `null`: the partition is compacted without the backup. */
+    /** The log's object in the bucket, or `null` if the log was not uploaded. */
     object: orNull(struct<StoredObject>({ folder: string, sha256: sha256Field })),
   }),
-  /** Ends a run of compaction, whose last log had this generation. */
+  /** Finishes a compaction run. `generation` is that of the run's last log. */
   endCompaction: struct({
     ...REWRITE,
-    /** See `CompactionInfo`. `null`: the run was given up. */
+    /** See `CompactionInfo`. `null` if the run was aborted. */
     result: orNull(struct({
       cleanedBefore: u64,
       readBefore: u64,
-      /** No tombstone is left before this offset. */
+      /** All tombstones below this offset have been removed. */
       purgedBefore: u64,
-      /** Whether there are some in what has become clean. */
+      /** Whether the newly cleaned range contains tombstones. */
       hasTombstones: bool,
-      /** The date after the last swap, milliseconds since 1970; 0: unknown. */
+      /** Wall-clock time after the last swap, in Unix milliseconds, or 0 if unknown. */
       ms: u64,
       keyless: u64,
     })),
   }),
   /**
-   * Does nothing if the topic has a queue of that name, if the topic's name belongs to another topic now, or if a worker
-   * may not create the queue (`QueueTable.rejectionOf()`).
+   * Creates a queue. No-op if the queue exists, if the topic was re-created, or if automatic creation is not allowed
+   * (see `QueueTable.rejectionOf()`).
    */
   createQueue: struct({
     name: string,
     topic: string,
     topicEpoch: u32,
-    /** Whose share it is part of. */
+    /** The principal whose quota the queue counts against. */
     owner: string,
-    /** A Kafka client has created it, so it has Kafka's defaults. */
+    /** Whether a Kafka client created the queue. If so, Kafka's defaults apply. */
     isShareGroup: bool,
-    /** It begins at the first message of this time or later, milliseconds since 1970; `null`: at the end. */
+    /** The queue starts at the first message at or after this time, in Unix milliseconds. `null` means latest. */
     fromMs: orNull(u64),
-    /** The earliest that the date was when it was proposed, milliseconds since 1970. */
+    /** Lower bound of the wall-clock time of the proposal, in Unix milliseconds. */
     createdMs: u64,
-    /** False: a worker's take creates it. */
+    /** False if a worker's take request creates the queue automatically. */
     isExplicit: bool,
   }),
-  /** `mayRejoin`: see `DeletedQueue`. */
+  /** Deletes a queue. See `DeletedQueue` for `mayRejoin`. */
   deleteQueue: struct({ id: u32, mayRejoin: bool }),
-  /** Changes the settings of all queues of a name, as `changeSettings` does. */
+  /** Changes the settings of all queues with this name. Merges like `changeSettings`. */
   configureQueue: struct({
     name: string,
     owner: string,
@@ -439,24 +439,24 @@ const COMMANDS = {
     before: topicSettings,
     /** See `DeadLetterSettingChange.user`. */
     chooser: orNull(string),
-    /** Settings that become the chooser's choice although their value stays. */
+    /** Settings that are attributed to `chooser` even though their values don't change. */
     confirmed: list(string),
   }),
-  /** The same for the settings of a node that can change while it runs; 0: of all nodes. */
+  /** Changes the dynamic settings of a node, or of all nodes if `node` is 0. Merges like `changeSettings`. */
   configureNodes: struct({ node: u32, settings: topicSettings, before: topicSettings }),
   /**
-   * The bucket has the objects of these segments, in the folder of the cluster with this id. `null`: they are missing there,
-   * and are to be uploaded again.
+   * Records that these segments are uploaded under the prefix `folder`. A `null` prefix records that their objects are
+   * missing and must be uploaded again.
    */
   storeSegments: struct({ folder: orNull(string), segments: logs }),
   /**
-   * Empties the replica sets of segments that are stored in this folder: the nodes delete their logs. ⛔ The proposer has just
-   * compared each object with a replica.
+   * Clears the replica sets of segments that are uploaded under this prefix, so that the nodes delete their logs.
+   * ⛔ The proposer has just verified each object against a replica.
    */
   offloadSegments: struct({ folder: string, segments: logs }),
   /**
-   * Creates a topic with sealed segments. `node` holds their logs, which have this generation. Refused if the topic exists, or
-   * the node has another epoch.
+   * Creates a topic with sealed segments whose logs are on `node` and have this generation. Rejected if the topic exists
+   * or the node epoch has changed.
    */
   importTopic: struct({
     ...NEW_TOPIC,
@@ -464,7 +464,7 @@ const COMMANDS = {
     node: u32,
     nodeEpoch: string,
     sealedMs: u64,
-    /** One for each partition. */
+    /** The imported segments, indexed by partition. */
     imported: list(struct({
       baseOffset: u64,
       segments: list(struct({ count: u64, bytes: u64, timestampMsMax: timestamp })),
@@ -473,37 +473,37 @@ const COMMANDS = {
   /** Sets `MetadataState.expectedNodes`. */
   expectNodes: struct({ count: u32 }),
   /**
-   * Adds the next claim on the backup's folder. `suffix` names the folder, as in the next three commands: they are
-   * refused for another one. See `backup_history.ts`.
+   * Adds the next claim on the backup prefix. This command and the next three are rejected unless `suffix` identifies
+   * the current prefix. See `backup_history.ts`.
    */
   claimBackup: struct({ suffix: string, number: u64, token: string }),
-  /** Stops the backup until it moves to a new folder. */
+  /** Suspends the backup until it moves to a new prefix. */
   reportBackupConflict: struct({ suffix: string, conflict: string }),
   /** Records the result of a verification. */
   reportBackupCorruption: struct({ suffix: string, damage: orNull(string), missing: list(string) }),
-  /** Begins a new folder. Stored segments stay in the old one until they are copied. */
+  /** Switches to a new prefix. Uploaded segments remain under the old one until they are copied. */
   moveBackup: struct({ suffix: string, newSuffix: string }),
-  /** Replaces the nodes' secret. `recipients`: the public keys that it is encrypted for, in the order of the nodes. */
+  /** Replaces the cluster secret. `recipients` lists the public keys that it is encrypted with, in node order. */
   rotateSecret: struct({ generation: u32, recipients: list(string), rotation: bytes }),
   /**
-   * Sets the topic's replication factor, and `PartitionInfo.assigned` of the listed partitions. Another factor ends the
-   * assignments of all others. See `reassignments.ts`.
+   * Sets the topic's replication factor, and `PartitionInfo.assigned` of the listed partitions. A change of the factor
+   * clears the assignments of all other partitions. See `reassignments.ts`.
    */
   reassignTopic: struct({
     topic: string,
     topicEpoch: u32,
     /**
-     * ⛔ `TopicInfo.reassignments` as the proposer saw it. Otherwise a repeated command could lower a factor that another
-     * client has raised since.
+     * ⛔ The value of `TopicInfo.reassignments` that the proposer read. Without this check, a retried command could lower
+     * a replication factor that another client has since raised.
      */
     expectedReassignments: u32,
     replicationFactor: u32,
-    /** Without nodes, the cluster chooses them again. */
+    /** An empty `nodes` list returns the partition to automatic placement. */
     assignments: list(struct({ index: u32, nodes: nodeIds })),
   }),
   /**
-   * Replaces adjacent offloaded segments and folded ranges by one range (`folds.ts`). ⛔ The proposer has read the manifest
-   * back from the bucket. Refused unless the entries are what it names, and `sequence` is the partition's next one.
+   * Replaces adjacent offloaded segments and folded ranges with one range (see `folds.ts`). ⛔ The proposer has read the
+   * manifest back from the bucket. Rejected unless the entries are unchanged and `sequence` is the partition's next.
    */
   foldSegments: struct({
     partition: string,
@@ -512,13 +512,13 @@ const COMMANDS = {
     sha256: sha256Field,
     replaced: list(struct({ number: u32, generation: u32, sha256: sha256Field })),
   }),
-  /** Deletes the first segments of the range with this manifest, if it is the partition's first entry. `rest` describes what stays. */
+  /** Deletes leading segments of this range, if it is the partition's first entry. `rest` describes the remainder. */
   trimFolded: struct({ ...MANIFEST, rest: rangeSummary }),
-  /** Replaces the range with this manifest by its segments. */
+  /** Replaces a folded range with its segments. */
   unfoldSegments: struct({ ...MANIFEST, segments: list(unfoldedSegment) }),
 };
 
-/** One kind of command, or several. */
+/** The command type for the given kinds. */
 export type CommandOf<Kind extends keyof typeof COMMANDS> = {
   [Each in Kind]: { kind: Each } & ReturnType<typeof COMMANDS[Each]["read"]>;
 }[Kind];
@@ -528,18 +528,18 @@ export type Command = CommandOf<keyof typeof COMMANDS>;
 
 const kind: Field<Command["kind"]> = oneOf(Object.keys(COMMANDS) as Command["kind"][]);
 
-/** Encodes a command in the format that the cluster writes. */
+/** Encodes a command in the given metadata version. */
 export function encodeCommand(command: Command, format: number = METADATA_FORMAT): Uint8Array {
   const writer = new ByteWriter();
-  // ⛔ A program that doesn't know the next format must stop here. If it applied this command, it would write that format's
-  // number in front of its own commands, which no program can read then.
+  // ⛔ A build that doesn't support the new version must fail to decode `raiseFormat`. If it applied the command, it
+  // would label its own old-format commands with the new version, and no build could decode them.
   writer.u8(command.kind === "raiseFormat" ? Math.max(format, command.format) : format);
   kind.write(writer, command.kind);
   (COMMANDS[command.kind] as Field<Command>).write(writer, command);
   return writer.view;
 }
 
-/** @throws {MalformedError} for an unknown format or kind, or incomplete bytes. */
+/** Decodes a command. @throws {MalformedError} if the version or kind is unknown, or the input is truncated. */
 export function decodeCommand(encoded: Uint8Array): Command {
   const reader = new ByteReader(encoded);
   readFormat(reader, "command");
@@ -549,20 +549,21 @@ export function decodeCommand(encoded: Uint8Array): Command {
   return command;
 }
 
-/** Reads the first byte of commands and snapshots. @throws {MalformedError} for an unknown format. */
+/** Reads the metadata version of a command or snapshot. @throws {MalformedError} if it is unsupported. */
 export function readFormat(reader: ByteReader, what: string): number {
   const format = reader.u8();
   if (format >= 1 && format <= METADATA_FORMAT) return format;
   throw new MalformedError(
-    `metadata ${what} has format ${format}, this build reads 1 to ${METADATA_FORMAT}: upgrade this node`,
+    `metadata ${what} has version ${format}, but this build supports 1 to ${METADATA_FORMAT}: upgrade this node`,
   );
 }
 
 /**
- * The settings `now`, after a client has changed `before` to `wanted`. What has changed since `before` stays as it is.
+ * Three-way merge: applies a client's change from `before` to `wanted` to the current settings `now`. A setting that has
+ * changed since `before` keeps its current value.
  *
- * ⛔ Also if the client wanted to change it, too: the command may be a repetition, because a reply was lost. It must not
- * undo what another client was told is done.
+ * ⛔ This holds even if the client changes the same setting. The command may be a retry after a lost response, and it
+ * must not undo another client's acknowledged change.
  */
 export function mergeSettings(
   now: SettingValues,

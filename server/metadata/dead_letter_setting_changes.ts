@@ -1,17 +1,17 @@
 /**
- * Records who has chosen the settings that decide where the messages of a queue are copied to. Pure.
+ * Tracks which user last changed a queue's dead-letter settings. No I/O.
  *
- * Settings belong to a queue's name, so they also apply to topics that get such a queue later. The rights of their
- * chooser are therefore checked for each dead letter (`queues/dead_letter_authorization.ts`).
+ * Settings are keyed by queue name, so they also apply to queues that are created later on other topics. The user's ACLs
+ * are therefore checked for each dead letter (see `features/queues/dead_letter_authorization.ts`).
  *
  * @module
  */
 
-/** The setting that names the topic for dead letters. */
+/** The setting that selects the dead-letter topic. */
 export const DEAD_LETTER_TOPIC_SETTING = "errors.deadletterqueue.topic.name";
-/** The setting that says whether a dead letter has the content of its message. */
+/** The setting that controls whether a dead letter includes the content of the original message. */
 export const DEAD_LETTER_COPY_SETTING = "errors.deadletterqueue.copy.record.enable";
-/** The settings whose chooser is recorded. */
+/** The settings whose changes are attributed to a user. */
 export const DEAD_LETTER_SETTINGS: readonly string[] = [
   DEAD_LETTER_TOPIC_SETTING,
   DEAD_LETTER_COPY_SETTING,
@@ -20,17 +20,17 @@ export const DEAD_LETTER_SETTINGS: readonly string[] = [
 /** The last change of one of {@link DEAD_LETTER_SETTINGS}. */
 export interface DeadLetterSettingChange {
   readonly setting: string;
-  /** `null`: the cluster's owner, whose access doesn't depend on granted rights. */
+  /** The user who made the change, or `null` for the cluster's owner, who is not subject to ACLs. */
   readonly user: string | null;
-  /** Whether another user has chosen this setting before. */
+  /** Whether the change overrides an earlier change by another user. */
   readonly isOverride: boolean;
 }
 
 /**
- * Returns the choices after a user has set a setting, or has reset it to its default.
+ * Returns the updated list of changes after a user sets a setting or resets it to its default.
  *
- * ⛔ A reset is a choice, too, unless it only undoes the user's own. Otherwise a user could remove an administrator's
- * `errors.deadletterqueue.copy.record.enable=false`, and no check would apply.
+ * ⛔ A reset is recorded too, unless it only reverts the user's own change. Otherwise a user could remove a superuser's
+ * `errors.deadletterqueue.copy.record.enable=false` without any authorization check.
  */
 export function withChoice(
   choices: readonly DeadLetterSettingChange[],

@@ -1,8 +1,8 @@
 /**
- * The default dead-letter topic of a queue, and the settings that it inherits from its source topic. Pure.
+ * The default dead-letter topic of a queue, and the settings that it inherits from the source topic. No I/O.
  *
- * A dead letter is a copy of a message. Without inheritance, any worker could copy a message into the bucket that its
- * topic keeps out of it, or keep it beyond all retention (spec/DECISIONS.md, 83).
+ * A dead letter is a copy of a message. Without inheritance, any worker could get a message uploaded although its topic
+ * is excluded from the backup, or retain it beyond the topic's retention.
  *
  * @module
  */
@@ -15,9 +15,9 @@ import type { MetadataState } from "./state.ts";
 import { isBackedUp } from "./stored.ts";
 import { TOPIC_SETTINGS } from "./topic_settings.ts";
 
-/** The names of topics for dead letters begin like this. */
+/** Name prefix of dead-letter topics. */
 export const DEAD_LETTER_PREFIX = "dlq.";
-/** The setting that keeps a topic out of the bucket. */
+/** The setting that excludes a topic from the backup. */
 export const NOT_BACKED_UP: SettingValues = { "remote.storage.enable": "false" };
 
 const TOPIC_NAME_CHARS_MAX = 249;
@@ -25,10 +25,10 @@ const HASH_CHARS = 24;
 const HASH = new RegExp(`^[0-9a-f]{${HASH_CHARS}}$`);
 
 /**
- * Returns the queue's dead-letter topic unless a setting names another one: `dlq.<topic>.<queue>`.
+ * Returns the name of the queue's default dead-letter topic, `dlq.<topic>.<queue>`.
  *
- * ⛔ O3: two queues never get the same name. The part after the last dot decides. It is the queue's whole name, or a hash
- * of both names: if the queue's name has a dot or a character that topics can't have, looks like a hash, or is too long.
+ * ⛔ O3: the name is unique to the queue. Its last component is either the complete queue name or a hash of both names.
+ * The hash is used if the queue name contains a dot or an invalid character, resembles a hash, or is too long.
  */
 export function defaultDeadLetterTopicOf(
   { name, topic }: Pick<QueueInfo, "name" | "topic">,
@@ -41,11 +41,11 @@ export function defaultDeadLetterTopicOf(
 }
 
 /**
- * Takes the default dead-letter topics of a topic's queues out of the backup, if the topic is not backed up. Returns
- * those that it has changed. A dead-letter topic that has the setting explicitly keeps it.
+ * If `source` is excluded from the backup, also excludes the default dead-letter topics of its queues. Returns the
+ * changed topics. An explicit setting on a dead-letter topic takes precedence.
  *
- * ⛔ Topics that a setting names are not changed. They may be shared, and the owner of one source must not switch off
- * the backup of the others' dead letters.
+ * ⛔ Explicitly configured dead-letter topics are not changed. They may be shared, and the owner of one source topic
+ * must not disable the backup of other topics' dead letters.
  */
 export function inheritBackupSetting(
   { queues, topics }: Pick<MetadataState, "queues" | "topics">,

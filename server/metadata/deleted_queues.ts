@@ -1,30 +1,30 @@
 /**
- * Remembers deleted queues, so that a worker that still runs doesn't create its queue again and get the topic's whole
- * history. Pure, and a part of the metadata.
+ * Tombstones for deleted queues. They prevent a worker that is still running from re-creating its queue and consuming
+ * the topic from the start. Part of the metadata state; no I/O.
  *
  * @module
  */
 
-/** Maximum number of deleted queues that a cluster remembers. Each takes up to about a kilobyte. */
+/** Maximum number of queue tombstones in a cluster. Each uses up to about 1 KB. */
 export const DELETED_QUEUES_MAX = 5000;
 
-/** A queue that was deleted, and not created again. */
+/** The tombstone of a queue that was deleted and has not been re-created. */
 export interface DeletedQueue {
   readonly topic: string;
   readonly name: string;
-  /** The user who created it. */
+  /** The user who created the queue. */
   readonly owner: string;
-  /** Kafka's tools deleted it while its share group had no members. As in Kafka, a new member creates it again. */
+  /** Whether it was deleted as an empty share group through Kafka's API. As in Kafka, a new member re-creates it. */
   readonly mayRejoin: boolean;
 }
 
-/** Owned by `QueueTable`. */
+/** The bounded set of queue tombstones. Owned by `QueueTable`. */
 export class DeletedQueues {
-  /** In the order of their deletion. */
+  /** In deletion order. */
   readonly #all: Map<string, DeletedQueue> = new Map();
   readonly #countByOwner: Map<string, number> = new Map();
 
-  /** The oldest first. Adding them in this order restores the same state. */
+  /** Returns the tombstones, oldest first. Adding them in this order reproduces the state. */
   values(): DeletedQueue[] {
     return [...this.#all.values()];
   }
@@ -33,7 +33,7 @@ export class DeletedQueues {
     return this.#all.get(keyOf(topic, name));
   }
 
-  /** At the limit it evicts the oldest one of the owner with the most, so one user can't evict those of the others. */
+  /** At the limit, evicts the oldest tombstone of the owner with the most, so no user can evict the others'. */
   add(queue: DeletedQueue): void {
     this.remove(queue.topic, queue.name);
     this.#all.set(keyOf(queue.topic, queue.name), queue);
@@ -51,7 +51,7 @@ export class DeletedQueues {
     this.#count(queue.owner, -1);
   }
 
-  /** The topic is deleted. A new topic of that name has no history that a worker could get again. */
+  /** Drops the tombstones of a deleted topic. A re-created topic has no old messages to redeliver. */
   removeAllOf(topic: string): void {
     for (const queue of this.#all.values()) {
       if (queue.topic === topic) this.remove(topic, queue.name);
@@ -65,7 +65,7 @@ export class DeletedQueues {
   }
 }
 
-/** A topic's name has no space. */
+/** The key is unambiguous because topic names contain no spaces. */
 function keyOf(topic: string, name: string): string {
   return `${topic} ${name}`;
 }

@@ -1,5 +1,5 @@
 /**
- * What commands and snapshots say of folded segments (`folds.ts`).
+ * Types and codecs for folded segments in commands and snapshots. See `folds.ts`.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import { type Field, orNull, sha256Field, struct, timestamp, u32, u64 } from "..
 /** Maximum number of segments in a manifest. */
 export const MANIFEST_SEGMENTS_MAX = 1000;
 
-/** The fields of a folded range that follow from its segments. */
+/** The fields of a folded range that are derived from its segments. */
 export interface RangeSummary extends SegmentSize {
   readonly number: number;
   readonly leader: number;
@@ -30,30 +30,30 @@ const SEALED = {
   abortedFrom: orNull(u64),
 };
 
-/** How a {@link SegmentSize} is encoded. */
+/** Codec for {@link SegmentSize}. */
 export const segmentSize: Field<SegmentSize> = struct(SIZE);
 
-/** How a {@link RangeSummary} is encoded. */
+/** Codec for {@link RangeSummary}. */
 export const rangeSummary: Field<RangeSummary> = struct({
   ...SEALED,
   segmentCount: u32,
   first: segmentSize,
 });
 
-/** A segment that returns from a manifest to metadata. */
+/** A segment that is moved from a manifest back into metadata. */
 export type UnfoldedSegment = Omit<RangeSummary, "first" | "segmentCount"> & {
   readonly generation: number;
   readonly sha256: string;
 };
 
-/** How an {@link UnfoldedSegment} is encoded. */
+/** Codec for {@link UnfoldedSegment}. */
 export const unfoldedSegment: Field<UnfoldedSegment> = struct({
   ...SEALED,
   generation: u32,
   sha256: sha256Field,
 });
 
-/** What retention needs to know of a sealed segment. See `SegmentInfo`. */
+/** The fields of a sealed segment that retention uses. See `SegmentInfo`. */
 export interface SegmentSize {
   readonly count: number;
   readonly length: number;

@@ -1,19 +1,19 @@
 /**
- * What metadata knows of folded segments (spec/DESIGN.md, "Segment manifests"). Pure.
+ * The metadata of folded segments (see docs/internals/backup.md). No I/O.
  *
- * A *fold* replaces adjacent offloaded segments by one entry of `PartitionInfo.segments`, a *folded range*. A *segment
- * manifest* in the bucket lists them (`backup/manifest.ts`). The range looks like one offloaded segment:
+ * A *fold* replaces adjacent offloaded segments with one entry in `PartitionInfo.segments`, called a *folded range*. A
+ * *segment manifest* in the bucket lists the segments. The range has the fields of a single offloaded segment:
  *
- * | field | of a folded range |
- * | ----- | ----------------- |
- * | `number`, `baseOffset`, `leader` | those of its first segment |
- * | `count`, `length`, `bytes` | the sums |
- * | `sealedMs` | that of its last segment |
- * | `timestampMsMax` | the largest one; −1 if a segment with entries has none |
- * | `stored` | the folder of the manifest, and of all its segments' objects |
+ * | field | value for a folded range |
+ * | ----- | ------------------------ |
+ * | `number`, `baseOffset`, `leader` | from the first segment |
+ * | `count`, `length`, `bytes` | sum over all segments |
+ * | `sealedMs` | from the last segment |
+ * | `timestampMsMax` | the maximum, or −1 if a non-empty segment has no timestamp |
+ * | `stored` | the prefix of the manifest and of all segment objects |
  * | `sha256` | the digest of the manifest |
  *
- * `segmentOf()` never returns a range, so no command for a single segment changes one.
+ * `segmentOf()` never returns a range, so commands for a single segment can't modify one.
  *
  * @module
  */
@@ -39,25 +39,25 @@ export function isFolded(segment: SegmentInfo): segment is FoldedRange {
   return segment.manifest !== undefined;
 }
 
-/** The number of segments that the entry stands for. */
+/** Returns the number of segments that the entry represents. */
 export function segmentCountOf({ manifest }: SegmentInfo): number {
   return manifest?.segmentCount ?? 1;
 }
 
-/** The number of the partition's segments, including folded ones. */
+/** Returns the partition's segment count, including folded segments. */
 export function totalSegmentsOf({ segments }: Pick<PartitionInfo, "segments">): number {
   return segments.reduce((sum, segment) => sum + segmentCountOf(segment), 0);
 }
 
 /**
- * Returns a test for the entries that must not be folded, because compaction or repair needs their segments. A folded range
- * that passes it is to be unfolded.
+ * Returns a predicate for the entries that must not be folded, because compaction or repair needs their segments. A
+ * folded range that matches must be unfolded.
  */
 export function neededUnfolded(partition: PartitionInfo): (segment: SegmentInfo) => boolean {
   const { aborted, segments, topic } = partition;
   if (isCompacted(topic) || localRetentionOf(topic) === null) return () => true;
   if (!segments.some(({ stateBytes }) => stateBytes !== undefined)) return () => false;
-  // A rewrite of a segment with old state of queues includes those in which its aborted transactions began (rule QS3).
+  // QS3: rewriting a segment with obsolete queue state also rewrites the segments where its aborted transactions start.
   const abortedFrom = new Map(aborted.map((each) => [each.segment, each.abortedFrom]));
   const needed = new Set<SegmentInfo>();
   let neededFrom = Infinity;
@@ -69,24 +69,24 @@ export function neededUnfolded(partition: PartitionInfo): (segment: SegmentInfo)
   return (segment) => needed.has(segment);
 }
 
-/** Returns a test for the entries that a fold into this folder may replace. */
+/** Returns a predicate for the entries that can be folded into a manifest under this prefix. */
 export function foldableIn(
   partition: PartitionInfo,
   { folder, queues }: { folder: string } & Pick<MetadataState, "queues">,
 ): (segment: SegmentInfo) => boolean {
   if (partition.compaction.rewrite !== null) return () => false;
   const isNeeded = neededUnfolded(partition);
-  // Nothing resets `listsFrom` after the topic's last queue is deleted.
+  // `listsFrom` is not reset when the topic's last queue is deleted.
   const listsFrom = queues.of(partition.topic.name).size > 0 ? partition.listsFrom : null;
   return (segment) =>
     isOffloaded(segment) && segment.stored === folder && !isNeeded(segment) &&
-    // ⛔ F4. The next leader finds producers, queues and their lists of delayed messages by metadata alone.
+    // ⛔ F4: a new leader must be able to locate producer state, queue state and delay lists from metadata alone.
     !isPinned(partition, segment) && lastNumberOf(segment) < (listsFrom ?? Infinity) &&
-    // A possible loss is always shown. The dates in a manifest are relative to its last one.
+    // Possible data loss must stay visible. Seal times in a manifest are relative to the last one, so they must be set.
     !segment.mayHaveLost && segment.sealedMs > 0;
 }
 
-/** Returns the entries with the oldest transaction that was aborted in each. */
+/** Annotates each entry with the first offset of the oldest transaction that was aborted in it. */
 export function withAborts(
   { aborted }: Pick<PartitionInfo, "aborted">,
   segments: readonly SegmentInfo[],
@@ -95,7 +95,7 @@ export function withAborts(
   return segments.map((segment) => ({ ...segment, abortedFrom: from.get(segment.number) ?? null }));
 }
 
-/** Sums up adjacent sealed segments or ranges. There is at least one. */
+/** Aggregates a non-empty list of adjacent sealed segments or ranges. */
 export function summaryOf(segments: readonly FoldedSegment[]): RangeSummary {
   const first = segments[0]!, { baseOffset, leader, number } = first;
   const sum = (of: (segment: FoldedSegment) => number) =>
@@ -103,7 +103,7 @@ export function summaryOf(segments: readonly FoldedSegment[]): RangeSummary {
   const isUntimed = segments.some(({ count, timestampMsMax }) => count! > 0 && timestampMsMax < 0);
   const abortedFrom = Math.min(...segments.map(({ abortedFrom }) => abortedFrom ?? Infinity));
   const { bytes, count, length } = first.manifest?.first ?? first;
-  // As in `firstRetained()`, no segment is younger than a later one. So a date in the future delays no trim.
+  // As in `firstRetained()`, a segment is at least as old as any later one, so clock skew can't delay retention.
   const sealedMs = Math.min(...segments.map((each) => (each.manifest?.first ?? each).sealedMs));
   return {
     number,
@@ -120,7 +120,7 @@ export function summaryOf(segments: readonly FoldedSegment[]): RangeSummary {
   };
 }
 
-/** Returns the entry of an offloaded segment with these fields. */
+/** Builds the entry for an offloaded segment. */
 export function offloadedSegment(
   fields: UnfoldedSegment,
   stored: string,
@@ -146,7 +146,7 @@ export function offloadedSegment(
   };
 }
 
-/** Returns the entry of a folded range. */
+/** Builds the entry for a folded range. */
 export function foldedRange(
   summary: RangeSummary,
   object: Pick<ManifestInfo, "lastNumber" | "sequence"> & { folder: string; sha256: string },
@@ -156,7 +156,7 @@ export function foldedRange(
   return { ...offloadedSegment({ ...summary, generation: 0, sha256 }, folder), manifest };
 }
 
-/** Replaces adjacent entries of the partition, and what it knows of their aborted transactions. */
+/** Replaces adjacent entries of the partition, and updates its index of aborted transactions. */
 export function replaceEntries(
   partition: Pick<PartitionInfo, "aborted" | "segments">,
   { by, old }: { old: readonly SegmentInfo[]; by: readonly FoldedSegment[] },
@@ -183,8 +183,8 @@ export function replaceEntries(
 }
 
 /**
- * ⛔ F3. Whether neither this state nor a later one names the manifest. A fold takes the next sequence number or is refused, so
- * one with a higher number may still come.
+ * ⛔ F3: whether neither this state nor any later state references the manifest. A fold is accepted only with the next
+ * sequence number, so a manifest with a higher number may still be committed.
  */
 export function isManifestObsolete(
   state: MetadataState,
@@ -199,7 +199,7 @@ export function isManifestObsolete(
   );
 }
 
-/** Applies a command that changes a folded range. Returns why it is refused, or `null`. */
+/** Applies a command that changes a folded range. Returns the rejection reason, or `null` on success. */
 export function applyFold(
   state: MetadataState,
   command: CommandOf<"foldSegments" | "trimFolded" | "unfoldSegments">,
@@ -208,22 +208,22 @@ export function applyFold(
   const partition = state.partitions.get(command.partition), name = command.partition;
   if (partition === undefined) return `${name} was deleted`;
   if (command.kind === "foldSegments") {
-    // ⛔ The operator deletes the old folder when no segment needs it. A late command must not name it again.
+    // ⛔ The operator deletes the old prefix once it is unreferenced. A delayed command must not reference it again.
     if (!command.folder.endsWith(state.backup.suffix)) {
-      return "the backup has moved to a new folder";
+      return "the backup has moved to a new prefix";
     }
     return fold(state, { partition, command }, changes);
   }
   const range = foldedRangeOf(partition, command.lastNumber);
   if (range?.sha256 !== command.sha256) return changed(partition);
-  // ⛔ Earlier segments may know the producers or the queues. The leader carries those over before it trims them.
+  // ⛔ Earlier segments may contain producer or queue state, which the leader must copy forward before deleting them.
   if (command.kind === "trimFolded" && range !== partition.segments[0]) return changed(partition);
   changes.push({ kind: "partition", partition: name, segment: null });
   if (command.kind === "unfoldSegments") {
     // Retention may have trimmed the range since the command was proposed.
     const by = command.segments.filter(({ number }) => number >= range.number)
       .map((segment) => offloadedSegment(segment, range.stored!));
-    // ⛔ Each of them goes on from a count that no repair from before the fold can have seen.
+    // ⛔ Continue from the range's counter, so that a repair that started before the fold is rejected.
     for (const segment of by) segment.replicaChanges = range.replicaChanges;
     replaceEntries(partition, { old: [range], by });
   } else if (command.rest.number > range.number) {
@@ -244,10 +244,10 @@ function fold(
   const { folder, replaced, sequence, sha256 } = command;
   const at = indexFrom(partition, replaced[0]?.number ?? Infinity);
   const old = partition.segments.slice(at, at + replaced.length);
-  if (old[0]?.manifest?.sequence === sequence && old[0].sha256 === sha256) return null; // a repetition
-  // ⛔ F3. Otherwise the sweep may have deleted the manifest.
+  if (old[0]?.manifest?.sequence === sequence && old[0].sha256 === sha256) return null; // duplicate
+  // ⛔ F3: with any other sequence number, garbage collection may have deleted the manifest.
   if (sequence !== (partition.foldCount ?? 0) + 1) return changed(partition);
-  // ⛔ F1. Otherwise the manifest would bring back what was trimmed or rewritten meanwhile.
+  // ⛔ F1: a stale manifest would resurrect data that has since been deleted or compacted.
   const areSame = replaced.every(({ generation, number, sha256 }, i) =>
     old[i]?.number === number && old[i].generation === generation && old[i].sha256 === sha256
   );
@@ -267,5 +267,5 @@ function endOf({ baseOffset, count }: SegmentInfo): number {
 }
 
 function changed({ name }: PartitionInfo): string {
-  return `the segments of ${name} have changed meanwhile`;
+  return `the segments of ${name} were modified concurrently`;
 }

@@ -1,5 +1,5 @@
 /**
- * Applies the command that creates a topic with messages (broker/topic_imports.ts). Pure.
+ * Applies `importTopic`, which creates a topic with existing messages (see `broker/topic_imports.ts`). No I/O.
  *
  * @module
  */
@@ -8,7 +8,7 @@ import type { CommandOf } from "./command.ts";
 import type { Change } from "./outcome.ts";
 import type { MetadataState } from "./state.ts";
 
-/** Returns why the command is refused, or `null`. */
+/** Applies `importTopic`. Returns the rejection reason, or `null` on success. */
 export function applyImport(
   state: MetadataState,
   { generation, imported, node, nodeEpoch, sealedMs, ...creation }: CommandOf<"importTopic">,
@@ -16,12 +16,14 @@ export function applyImport(
 ): string | null {
   const { firstSegment, topic: name } = creation;
   const known = state.topics.get(name);
-  if (known?.partitions[0]?.compaction.generation === generation) return null; // a repetition
+  if (known?.partitions[0]?.compaction.generation === generation) return null; // duplicate
   if (known !== undefined || state.firstSegmentOf(name) !== firstSegment) {
-    return `another topic ${name} was created meanwhile`;
+    return `topic ${name} was created concurrently`;
   }
-  // ⛔ The node's next process deletes the logs of imports that metadata doesn't have.
-  if (state.nodes.get(node)?.nodeEpoch !== nodeEpoch) return `node ${node} has started again`;
+  // ⛔ On restart, a node deletes the logs of imports that are not in metadata.
+  if (state.nodes.get(node)?.nodeEpoch !== nodeEpoch) {
+    return `node ${node} restarted during the import`;
+  }
   const outcome = state.apply({ ...creation, kind: "createTopic" }, changes);
   if (!outcome.ok) return outcome.reason;
   for (const partition of state.topics.get(name)!.partitions) {

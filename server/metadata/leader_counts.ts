@@ -1,11 +1,11 @@
 /**
- * How many open segments each node leads. Kept up to date with each change, since counting ten thousand partitions at
- * each rollover would take too long.
+ * The number of open segments that each node leads. The counts are maintained incrementally, because scanning 10,000
+ * partitions at each rollover would be too slow.
  *
  * @module
  */
 
-/** Counts of one topic, or of all. */
+/** Leader counts by node id, for one topic or for the cluster. */
 export class LeaderCounts {
   readonly #counts: Map<number, number> = new Map();
 
@@ -19,14 +19,14 @@ export class LeaderCounts {
     else this.#counts.set(node, now);
   }
 
-  /** These counts, for changes that are only planned. */
+  /** Returns a copy that the caller can modify to plan changes. */
   copy(): LeaderCounts {
     const copy = new LeaderCounts();
     for (const [node, count] of this.#counts) copy.add(node, count);
     return copy;
   }
 
-  /** Takes out what `others` has. */
+  /** Subtracts `others` from these counts. */
   subtract(others: LeaderCounts): void {
     for (const [node, count] of others.#counts) this.add(node, -count);
   }

@@ -1,5 +1,5 @@
 /**
- * Raft's state machine for metadata: applies commands and snapshots, and notifies listeners of changes.
+ * The Raft state machine for metadata. It applies commands and snapshots, and notifies listeners of changes.
  *
  * @module
  */
@@ -12,30 +12,30 @@ import { StateCapture } from "./state_capture.ts";
 import { MetadataState, openSegmentOf } from "./state.ts";
 import { topicOfPartition } from "./partition_name.ts";
 
-/** Called for each change by a command. `null` after a snapshot: everything may have changed. */
+/** Called for each change. `null` means that a snapshot was installed, so anything may have changed. */
 export type ChangeListener = (change: Change | null) => void;
 
-/** A command as it is in Raft's log, and what it has changed. */
+/** An encoded command from the Raft log, and the changes that it made. */
 export interface AppliedCommand {
   readonly index: number;
   readonly bytes: Uint8Array;
   readonly changes: readonly Change[];
 }
 
-/** Called for each applied command, before the listeners. */
+/** Observes each applied command, before the listeners are notified. */
 export interface MachineWatch {
   onApplied: (index: number, command: Command, outcome: Outcome) => void;
-  /** A snapshot has replaced everything up to that index. */
+  /** Called when a snapshot has replaced the state up to `index`. */
   onRestored: (index: number, state: MetadataState) => void;
 }
 
-/** Which segments have ended: sealed, trimmed, or deleted with their partition. */
+/** Bounds below which all segments are closed: sealed, deleted by retention, or deleted with their topic. */
 interface Ended {
-  /** For each existing partition, the segments before this number. */
+  /** The exclusive bound for each existing partition. */
   open: ReadonlyMap<string, number>;
-  /** For all other partitions of an existing or recently deleted topic, the segments before this number. */
+  /** The exclusive bound for the other partitions of an existing or recently deleted topic. */
   topics: ReadonlyMap<string, number>;
-  /** For all other names, the segments before this number. */
+  /** The exclusive bound for all other topics. */
   firstMin: number;
 }
 
@@ -44,29 +44,29 @@ export class MetadataMachine implements StateMachine {
   #state = new MetadataState();
   #listeners: ChangeListener[] = [];
   readonly #followers: Set<(applied: AppliedCommand | null) => void> = new Set();
-  /** Of the snapshots of the present state that are being encoded. */
+  /** Captures of the current state for the snapshots that are being encoded. */
   readonly #captures: Set<StateCapture> = new Set();
   readonly #watch: MachineWatch | undefined;
-  /** The last command that was applied. */
+  /** Raft index of the last applied command. */
   #index = 0;
-  /** Ended segments in the newest snapshot that is on disk. */
+  /** Closed segments according to the latest durable snapshot. */
   #durable: Ended = { open: new Map(), topics: new Map(), firstMin: 0 };
-  /** Ended segments in a snapshot that is still being written. */
+  /** Closed segments according to a snapshot that is still being written. */
   #pending: { index: number; ended: Ended } | null = null;
 
   constructor(watch?: MachineWatch) {
     this.#watch = watch;
   }
 
-  /** The state after the last applied command. Only this machine changes it. */
+  /** The state after the last applied command. Callers must not modify it. */
   get state(): MetadataState {
     return this.#state;
   }
 
   /**
-   * Whether a snapshot on this node's disk says that the segment has ended. Then every later process knows it from the
-   * start. Later commands don't count, since a process may have to learn them again: Raft doesn't persist its commit
-   * index separately.
+   * Whether the segment is closed according to a durable local snapshot, and therefore immediately after any restart.
+   * Commands after the snapshot don't count. Raft doesn't persist its commit index separately, so a restarted node may
+   * apply them late.
    */
   isPermanentlyEnded(target: { partition: string; segment: number }): boolean {
     const { open, topics, firstMin } = this.#durable;
@@ -74,7 +74,7 @@ export class MetadataMachine implements StateMachine {
     return target.segment < (first ?? firstMin);
   }
 
-  /** Adds a listener. Listeners run within `apply`, in the order of their subscription, so they must be quick. */
+  /** Adds a listener. Listeners run synchronously in `apply()`, in subscription order, so they must be fast. */
   subscribe(listener: ChangeListener): void {
     this.#listeners.push(listener);
   }
@@ -84,7 +84,7 @@ export class MetadataMachine implements StateMachine {
     return this.#index;
   }
 
-  /** Tells `follower` each command from now on; `null`: a snapshot has replaced the state. Call the result to end that. */
+  /** Calls `follower` for each applied command, or with `null` for a snapshot. Returns a function to unsubscribe. */
   follow(follower: (applied: AppliedCommand | null) => void): () => void {
     this.#followers.add(follower);
     return () => void this.#followers.delete(follower);
@@ -107,7 +107,7 @@ export class MetadataMachine implements StateMachine {
     return this.encodeInSteps();
   }
 
-  /** Encodes the state as it is at the first step. Commands may be applied between the steps. To give up, call `return()`. */
+  /** Encodes the state as of the first step. Commands may be applied between steps. Call `return()` to cancel. */
   *encodeInSteps(): Generator<void, Uint8Array> {
     const capture = new StateCapture(this.#state);
     this.#captures.add(capture);
@@ -129,7 +129,7 @@ export class MetadataMachine implements StateMachine {
 
   #replaceState(state: MetadataState, index: number): void {
     this.#state = state;
-    // Nothing changes the state that they have captured any more.
+    // The captured state is no longer modified, so the captures need no further updates.
     this.#captures.clear();
     this.#index = index;
     this.#pending = { index, ended: endedBy(this.#state) };

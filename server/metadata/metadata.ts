@@ -1,6 +1,6 @@
 /**
- * Metadata for the other parts of a node: read the local state, propose commands through the Raft leader, wait for
- * changes.
+ * The interface to metadata for the other components of a node. It exposes the local state, proposes commands through
+ * the Raft leader, and waits for changes.
  *
  * @module
  */
@@ -37,16 +37,16 @@ import type { Outcome } from "./outcome.ts";
 import { type MetadataState, openSegmentOf } from "./state.ts";
 import { PartitionWaiters } from "./partition_waiters.ts";
 
-/** Pause between attempts while Raft has no leader, milliseconds. */
+/** Backoff between attempts while Raft has no leader, in milliseconds. */
 const RETRY_MS = 30;
 
 /**
- * The Raft leader's reply to a proposal of another node: the command's index in the log, and why it was refused. `null`: this
- * node isn't the leader.
+ * The response to a forwarded proposal: the command's Raft index and its rejection reason, if any. `null` if the
+ * receiver is not the Raft leader.
  */
 export type ProposeResponse = { index: number; refusal: string | null } | null;
 
-/** Requests are Raft messages (raft/message_codec.ts) and commands (command.ts). */
+/** The metadata RPCs. They carry Raft messages (`raft/message_codec.ts`) and encoded commands (`command.ts`). */
 export const METADATA_RPC = defineService("metadata", {
   raft: oneWay({ request: RAW }),
   propose: rpc<Uint8Array, ProposeResponse>({ request: RAW }),
@@ -66,26 +66,26 @@ export function serveMetadata(
 }
 
 /**
- * ⛔ Whether the sender's id belongs to another data directory, as far as this node knows. Such a sender can't vouch for
- * what the known one had. It may be a new directory, when this node was away, or a removed one whose message is late.
- * The handshake refuses it as well, but the connection may be older than this node's knowledge. (spec/DECISIONS.md, 7)
+ * ⛔ Whether local metadata has a different incarnation for the sender's node id. Such a sender must not acknowledge data
+ * on behalf of the registered directory. It may be a replacement that joined while this node was down, or a removed node
+ * whose message was delayed. The handshake makes the same check, but the connection may predate the metadata change.
  */
 function isOtherDisk(metadata: Metadata, { nodeId, incarnation }: RpcCaller): boolean {
   const known = metadata.state.nodes.get(nodeId);
   return known !== undefined && known.incarnation !== incarnation;
 }
 
-/** What {@link Metadata} needs. */
+/** Dependencies of {@link Metadata}. */
 export interface MetadataParts {
   readonly machine: MetadataMachine;
   readonly raft: RaftNode;
   readonly peers: Peers;
   readonly clock: Clock;
-  /** Is charged for each command that has an owner. Default: nobody is. */
+  /** Charged for each command that has an owner. Default: no quota. */
   readonly storageQuotas?: Pick<StorageQuotas, "charge">;
 }
 
-/** One per node. */
+/** A node's access point to metadata. Owns the node's pending proposals and the waiters for partition changes. */
 export class Metadata {
   readonly #machine: MetadataMachine;
   readonly #raft: RaftNode;
@@ -96,7 +96,7 @@ export class Metadata {
   #refresh: Promise<void> | null = null;
   #refreshedMs = -Infinity;
   #topicsVersion = 0;
-  /** Proposals through this node that have no reply yet. */
+  /** Proposals from this node that are awaiting a response. */
   readonly #unanswered: Set<Promise<void>> = new Set();
   #isStopped = false;
 
@@ -118,8 +118,8 @@ export class Metadata {
   }
 
   /**
-   * Whether a recovery has only begun to seal the partition's open segment. Nobody can go on before it is sealed. Requests
-   * for thousands of partitions may wait for that.
+   * Whether the change only marks the open segment as sealing. Requests can't proceed until it is sealed, and thousands
+   * of them may be waiting, so they are not woken yet.
    */
   #isSealStarted(changed: { partition: string; segment: number | null }): boolean {
     if (changed.segment === null) return false;
@@ -128,28 +128,28 @@ export class Metadata {
     return open !== undefined && open.isSealing && open.number === changed.segment;
   }
 
-  /** The state after the last command that was applied here. */
+  /** The state after the last locally applied command. */
   get state(): MetadataState {
     return this.#machine.state;
   }
 
-  /** The state has all that was committed at this time of the node's clock, by the last {@link refresh}. */
+  /** Local time of the last successful {@link refresh}. The state includes all commands committed before then. */
   get refreshedMs(): number {
     return this.#refreshedMs;
   }
 
-  /** Grows whenever topics or partitions are created or deleted. */
+  /** Increases whenever topics or partitions are created or deleted. */
   get topicsVersion(): number {
     return this.#topicsVersion;
   }
 
   /**
-   * Proposes `command`, through the Raft leader if that is another node, and resolves when it is applied here. A
-   * command may be sent twice if a reply is lost: commands are designed to have one effect.
+   * Proposes `command`, forwarding it to the Raft leader if necessary, and resolves once it is applied locally. A
+   * command is resent if its response is lost, so all commands must be idempotent.
    *
-   * @throws {RejectedError} if the state machine refuses it.
-   * @throws {UnavailableError} if no Raft leader accepted it within `timeoutMs`.
-   * @throws {OutcomeUnknownError} if a leader accepted it and didn't reply in time.
+   * @throws {RejectedError} if the state machine rejects the command.
+   * @throws {UnavailableError} if no Raft leader accepts it within `timeoutMs`.
+   * @throws {OutcomeUnknownError} if a leader may have accepted it but didn't respond in time.
    */
   propose(command: Command, options = { timeoutMs: REQUEST_TIMEOUT_MS }): Promise<void> {
     const answered = this.#propose(command, options);
@@ -160,8 +160,8 @@ export class Metadata {
   }
 
   /**
-   * This node stops, or its disk has failed: proposals without a reply aren't sent again. If thousands of them tried that
-   * until their time limit, the node could do nothing else, and not stop either.
+   * Stops retrying pending proposals. Called on shutdown and after a disk failure. Otherwise thousands of proposals
+   * could retry until their deadlines, which would starve the node and delay its shutdown.
    */
   stop(): void {
     this.#isStopped = true;
@@ -202,12 +202,12 @@ export class Metadata {
   }
 
   /**
-   * Handles a proposal of a node that takes this one for the Raft leader. It is never forwarded, so two nodes with old
-   * views can't send it back and forth.
+   * Handles a forwarded proposal. It is never forwarded again, so two nodes with stale leader information can't pass it
+   * back and forth.
    */
   async proposeHere(command: Uint8Array, timeoutMs: number): Promise<ProposeResponse> {
     if (!this.#raft.isLeader) return null;
-    // ⛔ Check it first. An unreadable command in the log can't be removed, and no node could apply anything after it.
+    // ⛔ Validate first. A malformed command can't be removed from the log, and would block the state machine everywhere.
     decodeCommand(command);
     const { index, result } = await this.#raft.propose(command, { timeoutMs });
     const outcome = result as Outcome;
@@ -215,10 +215,10 @@ export class Metadata {
   }
 
   /**
-   * Updates the local state to everything that was committed at the time of the call. Simultaneous calls share one
-   * request.
+   * Waits until the local state includes all commands committed before the call (a Raft read index). Concurrent calls
+   * share one request.
    *
-   * @throws {UnavailableError} if no majority answers in time.
+   * @throws {UnavailableError} if a quorum doesn't respond in time.
    */
   refresh(options = { timeoutMs: REQUEST_TIMEOUT_MS }): Promise<void> {
     this.#refresh ??= Promise.resolve().then(() => {
@@ -227,18 +227,18 @@ export class Metadata {
       return this.#raft.readIndex(options).then(() => {
         this.#refreshedMs = Math.max(this.#refreshedMs, askedMs);
       }, (error: Error) => {
-        throw new UnavailableError(`the cluster could not be asked: ${error.message}`);
+        throw new UnavailableError(`failed to refresh metadata: ${error.message}`);
       });
     });
     return this.#refresh;
   }
 
-  /** Resolves at the partition's next change, or after `timeoutMs`. Then look at the state again. */
+  /** Resolves at the partition's next change, or after `timeoutMs`. The caller must then recheck the state. */
   changeOf(partition: string, timeoutMs: number): Promise<void> {
     return this.#waiters.wait(partition, timeoutMs);
   }
 
-  /** Ends all these waits now. */
+  /** Resolves all pending {@link changeOf} calls immediately. */
   wakeAll(): void {
     this.#waiters.wakeAll();
   }
@@ -273,14 +273,16 @@ export class Metadata {
 }
 
 /**
- * ⛔ Fields of a command come from clients, and one may be longer than what `decodeCommand` reads. Once that is in Raft's
- * log, every node would stop there, at every start.
+ * ⛔ Checks that a command can be decoded. Its fields come from clients and may exceed the decoder's limits. Such a
+ * command in the Raft log would crash every node on every start.
  *
  * @throws {RejectedError}
  */
 function mustBeReadable(command: Uint8Array): void {
   if (command.length > MAX_COMMAND_BYTES) {
-    throw new RejectedError(`a change has at most ${MAX_COMMAND_BYTES} bytes: make smaller ones`);
+    throw new RejectedError(
+      `metadata change exceeds ${MAX_COMMAND_BYTES} bytes: split it into smaller requests`,
+    );
   }
   try {
     decodeCommand(command);
@@ -292,19 +294,19 @@ function mustBeReadable(command: Uint8Array): void {
 
 function leaderless(waitedMs: number): UnavailableError {
   return new UnavailableError(
-    `the cluster has no leader: waited ${waitedMs} ms; is a majority of the nodes running?`,
+    `no metadata leader after ${waitedMs} ms: check that a majority of the nodes is running`,
   );
 }
 
 function stopping(isSent: boolean): Error {
-  const why = "this node no longer takes part in the cluster";
+  const why = "this node is shutting down or has failed";
   return isSent
-    ? new OutcomeUnknownError(`${why}: it may or may not have been done`)
-    : new UnavailableError(`${why}: nothing was done`);
+    ? new OutcomeUnknownError(`${why}; the change may or may not have been applied`)
+    : new UnavailableError(`${why}; the change was not applied`);
 }
 
 function unanswered(waitedMs: number): OutcomeUnknownError {
   return new OutcomeUnknownError(
-    `the cluster's leader did not answer within ${waitedMs} ms: it may or may not have been done`,
+    `the metadata leader did not respond within ${waitedMs} ms; the change may or may not have been applied`,
   );
 }

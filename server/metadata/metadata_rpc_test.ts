@@ -28,7 +28,7 @@ Deno.test("The raft handler drops only durability claims from another disk with 
         nodeId,
         incarnation,
         nodeEpoch: "",
-        isProved: true,
+        isAuthenticated: true,
         version: PROTOCOL_VERSION,
       };
       endpoints.raft!.dispatch(encodeMessage(message), caller);

@@ -1,8 +1,12 @@
 /**
- * Metadata: nodes, partitions, segments, leaders, sealed counts and users, replicated by Raft. `state.ts` is the pure
- * state machine, `command.ts` has its commands, `rewrites.ts` applies those of compaction, `stored.ts` those of the bucket
- * and `folds.ts` those of segment manifests, `snapshot.ts` encodes it, `machine.ts` connects it to Raft, and the other parts
- * of a node use `metadata.ts`. Uses `raft/` and `server/rpc/`; knows nothing of segments' data.
+ * Cluster metadata, replicated by Raft: nodes, topics, partitions, segments, queues and users.
+ *
+ * - `metadata.ts` is the interface for the other components of a node.
+ * - `state.ts` is the deterministic state machine, and `command.ts` defines its commands.
+ * - `rewrites.ts`, `stored.ts` and `folds.ts` apply the commands for compaction, tiered storage and segment manifests.
+ * - `machine.ts` connects the state to Raft, and `snapshot.ts` encodes it.
+ *
+ * Uses `raft/` and `server/rpc/`. It never accesses segment data.
  *
  * @module
  */

@@ -4,24 +4,24 @@
  * @module
  */
 
-/** The result of a command. A refused one has changed nothing. */
+/** The result of a command. A rejected command leaves the state unchanged. */
 export type Outcome = { ok: true } | { ok: false; reason: string };
 
-/** What a command has changed. */
+/** A change made by a command. */
 export type Change =
   | { kind: "node"; id: number }
-  /** Queues were created or deleted, or have other settings. */
+  /** Queues were created, deleted or reconfigured. */
   | { kind: "queues" }
-  /** The nodes' secret was replaced. */
+  /** The cluster secret was rotated. */
   | { kind: "secret" }
-  /** A topic has another replication factor or other assignments. Changes of kind `partition` come first. */
+  /** A topic's replication factor or assignments changed. Emitted after the `partition` changes. */
   | { kind: "reassignment" }
-  /** A user, or the rights of that name. */
+  /** A user or its ACLs changed. */
   | { kind: "user"; user: string }
-  /** One segment of the partition changed or was dropped; `null`: any of them, or it was created or deleted. */
+  /** A segment changed or was dropped. `null` if any segment may have, or the partition was created or deleted. */
   | { kind: "partition"; partition: string; segment: number | null }
   /**
-   * Segments of the partition were trimmed, or it was deleted; `null`: many partitions have lost segments. Changes of
-   * kind `partition` come first.
+   * The partition or some of its segments were deleted. `null` if several partitions are affected. Emitted after the
+   * `partition` changes.
    */
   | { kind: "gone"; partition: string | null };

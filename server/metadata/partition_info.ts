@@ -1,5 +1,5 @@
 /**
- * What metadata knows of a topic, its partitions and their segments. Only commands change these (`state.ts`).
+ * The metadata of topics, partitions and segments. Only commands modify it (see `state.ts`).
  *
  * @module
  */
@@ -11,169 +11,169 @@ import type { LeaderCounts } from "./leader_counts.ts";
 
 /** One segment of a partition. */
 export interface SegmentInfo {
-  /** 1, 2, 3 … */
+  /** Increases by one with each new segment. It is also the leader epoch. */
   readonly number: number;
-  /** Which log it has. 0: the one that its leader wrote. Others are from compaction, and may hold later segments, too. */
+  /** Version of the log. 0 is the leader's original. A compacted log has a higher one, and may merge later segments. */
   readonly generation: number;
   readonly leader: number;
-  /** The leader's node epoch that may write, or wrote. ⛔ No other epoch of that node may (spec/DESIGN.md §6). */
+  /** The node epoch of the leader. ⛔ No other epoch of that node may write to the segment. */
   leaderNodeEpoch: string;
-  /** Its replica set. Only repair changes it, after the segment is sealed. Empty: only the bucket has it. */
+  /** The replica set. Fixed while the segment is open; repair may change it afterwards. Empty if offloaded. */
   replicas: readonly number[];
-  /** The id of the cluster whose folder of the bucket has this generation's object (`stored.ts`); `null`: none has. */
+  /** The bucket prefix that contains this generation's object, or `null` if not uploaded. See `stored.ts`. */
   stored: string | null;
   /**
-   * SHA-256 of that object's index (`backup/data_object.ts`), computed from a replica; `null`: it was never uploaded. It stays
-   * when the object is found missing, so that nobody can put another one in its place.
+   * SHA-256 of the object's index, computed from a replica, or `null` if the segment was never uploaded. It is retained
+   * when the object goes missing, so that a different object can't be substituted.
    */
   sha256: string | null;
-  /** Offset of its first entry in the partition. */
+  /** Offset of the segment's first message. */
   readonly baseOffset: number;
-  /** Whether a recovery has begun to seal it: then its leader must stop. */
+  /** Whether a recovery has started to seal the segment. If so, the leader must stop. */
   isSealing: boolean;
-  /** Exact number of entries; `null` until it is sealed. */
+  /** Exact number of messages, or `null` while the segment is open. */
   count: number | null;
-  /** Number of entries and control records, where its log ends on every replica; `null` until it is sealed. */
+  /** Number of messages and control records, or `null` while open. The log ends here on every replica. */
   length: number | null;
-  /** Payload bytes; `null` until it is sealed. */
+  /** Payload bytes, or `null` while the segment is open. */
   bytes: number | null;
-  /** Bytes of its control records besides, only if these are to be removed: see `isMostlyState`. */
+  /** Additional bytes of control records. Set only if a rewrite should remove them. See `isMostlyState()`. */
   stateBytes?: number;
-  /** Whether it was sealed by a recovery that was not certain to have every acknowledged entry. */
+  /** Possible data loss: the recovery that sealed the segment may have missed acknowledged messages. */
   mayHaveLost: boolean;
-  /** It may have lost entries only because a restore has ended it at the backup's moment. See `isLossy` in `stored.ts`. */
+  /** Set if `mayHaveLost` is due only to truncation at a restore point. See `isLossy()` in `stored.ts`. */
   isTruncatedByRestore?: true;
-  /** When it was sealed, milliseconds since 1970 by the proposer's clock; 0: unknown, or not sealed. */
+  /** Time of the seal on the proposer's clock, in Unix milliseconds. 0 if unknown or not sealed. */
   sealedMs: number;
-  /** How often repair has changed `replicas`. */
+  /** Version of `replicas`, incremented on each change. */
   replicaChanges: number;
-  /** The largest timestamp of its messages, milliseconds since 1970; −1: unknown, none, or not sealed. */
+  /** Largest message timestamp, in Unix milliseconds. −1 if there is none, it is unknown, or the segment is open. */
   timestampMsMax: number;
-  /** Only if this entry is a folded range: see `folds.ts`. */
+  /** Set only if this entry is a folded range. See `folds.ts`. */
   readonly manifest?: ManifestInfo;
 }
 
-/** One topic. */
+/** The metadata of a topic. */
 export interface TopicInfo {
   readonly name: string;
-  /** The target for all segments. ⛔ It can change, so a quorum is counted from a segment's own replica set. */
+  /** Target replica count. ⛔ It can change, so always compute a quorum from the segment's own replica set. */
   replicationFactor: number;
-  /** How many `reassignTopic` commands have changed the topic. */
+  /** Number of `reassignTopic` commands applied to the topic. */
   reassignments: number;
   readonly durability: Durability | null;
   /**
-   * Number of the very first segment of each of its partitions, also of those that are added later. It distinguishes
-   * the topic from a deleted one of the same name.
+   * Number of the first segment of each partition, including partitions that are added later. It distinguishes the
+   * topic from a deleted topic of the same name.
    */
   readonly topicEpoch: number;
   settings: SettingValues;
   /** See `createTopic` in command.ts. */
   readonly owner: string;
-  /** By their index. */
+  /** Indexed by partition number. */
   readonly partitions: PartitionInfo[];
-  /** How many of its partitions each node leads. */
+  /** Number of the topic's partitions that each node leads. */
   readonly leads: LeaderCounts;
 }
 
-/** One partition of a topic: an ordered log. All segments except the last one are sealed. */
+/** The metadata of a partition. All segments except the last one are sealed. */
 export interface PartitionInfo {
   /** See `partition_name.ts`. */
   readonly name: string;
   readonly index: number;
   readonly topic: TopicInfo;
-  /** The topic's. With the name it identifies the partition. */
+  /** Copy of the topic's epoch. The name and the epoch together identify the partition. */
   readonly topicEpoch: number;
-  /** Segments and folded ranges, in order. Trimmed ones are missing, and most of those without entries (`isUnneeded`). */
+  /** Segments and folded ranges, in order. Deleted segments and most empty ones are omitted (see `isUnneeded()`). */
   readonly segments: SegmentInfo[];
-  /** Entries before this offset are hidden, even if their segment is still there: see `logStartOffsetOf`. */
+  /** The log start offset set by DeleteRecords. It may lie inside a segment. See `logStartOffsetOf()`. */
   deleteRecordsOffset: number;
-  /** The last sealed segment whose end knows what its producers sent; `null`: there is none, or it was trimmed. */
+  /** The last sealed segment that contains producer state, or `null` if there is none or it was deleted. */
   producersSegment: number | null;
-  /** The same for the last one with a record of the queues. */
+  /** The last sealed segment that contains a queue snapshot, or `null` if there is none or it was deleted. */
   queuesSegment: number | null;
-  /** The oldest segment with a list of delayed messages that this record names; `null`: it names none. */
+  /** The oldest segment with a delay list that the queue snapshot references, or `null`. */
   listsFrom: number | null;
   /** The shared cursor at the end of the last sealed segment. */
   cursor: number;
-  /** First offset of the oldest transaction that was open there; `null`: none was. All before it is decided. */
+  /** First offset of the oldest transaction that was open at the end of the last sealed segment, or `null`. */
   firstUnstableOffset: number | null;
-  /** The sealed segments in which transactions were aborted, in order. ⛔ It is replaced, and never changed: reads keep it. */
+  /** Sealed segments with aborted transactions, in order. ⛔ Copy on write, because reads hold references to it. */
   aborted: readonly AbortedIn[];
   compaction: CompactionInfo;
   /** Number of folds so far. Default: 0. */
   foldCount?: number;
   /**
-   * The nodes that a client wants its segments on; the first one should lead. Others stand in for those that aren't
-   * available. Default: the cluster chooses.
+   * The requested replica assignment. The first node is the preferred leader. Other nodes substitute for unavailable
+   * ones. Default: automatic placement.
    */
   assigned?: readonly number[];
 }
 
-/** A segment with the marker of an aborted transaction. */
+/** A segment that contains at least one abort marker. */
 export interface AbortedIn {
   readonly segment: number;
-  /** First offset of the oldest one. It may lie in an earlier segment. */
+  /** First offset of the oldest aborted transaction. It may lie in an earlier segment. */
   readonly abortedFrom: number;
-  /** The offset after the segment. */
+  /** The segment's end offset, exclusive. */
   readonly endOffset: number;
-  /** `segment` is the number of a folded range, and this stands for all its segments. */
+  /** Whether `segment` identifies a folded range. If so, the entry covers all segments of the range. */
   readonly isFolded?: boolean;
 }
 
-/** For all partitions without any. */
+/** The empty list that all partitions without aborted transactions share. */
 export const NO_ABORTED_TRANSACTIONS: readonly AbortedIn[] = [];
 
-/** What a folded range has besides the fields of a segment. */
+/** The additional fields of a folded range. */
 export interface ManifestInfo {
   /** The partition's `foldCount` after this fold. It is part of the manifest's name. */
   readonly sequence: number;
   readonly lastNumber: number;
-  /** Segments in the range. The manifest also lists those that were trimmed since the fold. */
+  /** Number of segments in the range. The manifest also lists segments that were deleted after the fold. */
   readonly segmentCount: number;
-  /** Of the first segment. With it, retention knows when a trim is due without reading the manifest. */
+  /** Size of the first segment. Lets retention decide whether to delete it without reading the manifest. */
   readonly first: SegmentSize;
 }
 
-/** An entry of `PartitionInfo.segments` that stands for the segments of a manifest. */
+/** An entry of `PartitionInfo.segments` that represents the segments of a manifest. */
 export interface FoldedRange extends SegmentInfo {
   readonly manifest: ManifestInfo;
 }
 
-/** At this time a run had removed all older values of the tombstones before this offset. */
+/** The time by which compaction had removed all values superseded by the tombstones below an offset. */
 export interface TombstoneDate {
   readonly before: number;
-  /** Milliseconds since 1970; 0: unknown. */
+  /** Unix milliseconds, or 0 if unknown. */
   readonly ms: number;
 }
 
-/** The node that compacts a partition, and the log that it writes or wrote last. */
+/** The node that is compacting a partition, and its current or most recent output log. */
 export interface Rewrite {
   readonly node: number;
   readonly nodeEpoch: string;
-  /** The first segment that the log replaces. Its generation is the partition's last one. */
+  /** The first segment that the log replaces. The log has the partition's latest generation. */
   readonly segment: number;
 }
 
-/** The compaction of one partition. */
+/** The compaction state of a partition. */
 export interface CompactionInfo {
-  /** The last generation that a log was given. */
+  /** The most recently allocated generation. */
   readonly generation: number;
-  /** `null`: no run is in progress. */
+  /** The rewrite in progress, or `null` if no compaction is running. */
   readonly rewrite: Rewrite | null;
-  /** No key has two messages before this offset. */
+  /** End of the cleaned range. Below this offset, each key has at most one message. */
   readonly cleanedBefore: number;
-  /** The messages before this offset have replaced those in the clean part. */
+  /** Messages below this offset have been scanned, and the values they supersede in the cleaned range are removed. */
   readonly readBefore: number;
-  /** No tombstone is left before this offset. */
+  /** All tombstones below this offset have been removed. */
   readonly purgedBefore: number;
-  /** In the order of their offsets. Only for runs that left tombstones. */
+  /** One entry for each run that left tombstones, in offset order. */
   readonly tombstones: readonly TombstoneDate[];
-  /** Messages without a key that the last run found. They stay. */
+  /** Number of messages without a key that the last run found. They are retained. */
   readonly keyless: number;
 }
 
-/** A sealed segment as a manifest has it. */
+/** A sealed segment as listed in a manifest. */
 export interface FoldedSegment extends SegmentInfo {
-  /** First offset of the oldest transaction that was aborted in it; `null`: none was. */
+  /** First offset of the oldest transaction that was aborted in the segment, or `null`. */
   readonly abortedFrom: number | null;
 }

@@ -1,16 +1,16 @@
 /**
- * Names of partitions inside the server: `logs` for partition 0 of the topic `logs`, and `logs/3` for its partition 3.
- * So a topic with one partition has the log names and calls that it had before there were partitions.
+ * Internal partition names. Partition 0 of the topic `logs` is named `logs`, and partition 3 is named `logs/3`. Log
+ * names and RPCs of a single-partition topic therefore use the plain topic name.
  *
  * @module
  */
 
-/** The name of a topic's partition. */
+/** Returns the internal name of a topic's partition. */
 export function partitionName(topic: string, index: number): string {
   return index === 0 ? topic : `${topic}/${index}`;
 }
 
-/** The inverse of {@link partitionName}. `logs/0` is partition 0, too. */
+/** The inverse of {@link partitionName}. Also accepts `logs/0` for partition 0. */
 export function parsePartitionName(name: string): { topic: string; index: number } {
   const slash = name.indexOf("/");
   return slash < 0
@@ -18,18 +18,18 @@ export function parsePartitionName(name: string): { topic: string; index: number
     : { topic: name.slice(0, slash), index: Number(name.slice(slash + 1)) };
 }
 
-/** The name that the server uses: `logs/0` is called `logs`. */
+/** Normalizes a partition name: `logs/0` becomes `logs`. */
 export function canonicalName(name: string): string {
   const { topic, index } = parsePartitionName(name);
   return partitionName(topic, index);
 }
 
-/** The topic that a partition of this name belongs to. */
+/** Returns the topic name of a partition name. */
 export function topicOfPartition(name: string): string {
   return parsePartitionName(name).topic;
 }
 
-/** Whether the cluster keeps its own data in the topic. No client can name, create or delete it. */
+/** Whether the topic is internal. Clients can't access, create or delete internal topics. */
 export function isInternal(topic: string): boolean {
   return topic.startsWith("$");
 }

@@ -8,13 +8,13 @@ import { type Clock, SharedTimers } from "../../world/mod.ts";
 
 type Wake = () => void;
 
-/** A shorter wait ends on time, a longer one soon after that. */
+/** Timeouts below this value use a precise timer. Longer ones share coarse timers, and may fire slightly late. */
 const SHORT_MS = 100;
 
-/** Waiters by partition. Each one wakes up at the partition's next change, or after its time limit. */
+/** Waiters by partition. Each is woken by the partition's next change or by its timeout. */
 export class PartitionWaiters {
   readonly #clock: Clock;
-  /** Requests for thousands of partitions may wait for one dead node. */
+  /** Shared, because requests for thousands of partitions may be waiting for one failed node. */
   readonly #timers: SharedTimers;
   readonly #byPartition: Map<string, Set<Wake>> = new Map();
 

@@ -99,7 +99,7 @@ Deno.test("MetadataState.apply() hides exactly the entries before an offset, and
   assert.equal(logStartOffsetOf(partition), 7);
   assert.deepEqual(partition.segments.map(({ number }) => number), [2, 3]);
   assert.equal(partition.cursor, 7);
-  assert.throws(() => segmentAt(partition, 6), /its first offset is 7/);
+  assert.throws(() => segmentAt(partition, 6), /log start offset 7/);
   apply(state, { ...hide, firstOffset: 6 });
   assert.equal(logStartOffsetOf(partition), 7, "nothing comes back");
   const restored = decodeSnapshot(encodeSnapshot(state));

@@ -1,5 +1,5 @@
 /**
- * Which queues there are, and their settings. How far a queue has come is in the logs of its partitions (`queues/`).
+ * The cluster's queues and their settings. Delivery state is stored in the partition logs (see `features/queues/`).
  *
  * @module
  */
@@ -17,37 +17,37 @@ import type { TopicInfo } from "./partition_info.ts";
 import type { MetadataState } from "./state.ts";
 import { TOPIC_SETTINGS } from "./topic_settings.ts";
 
-/** Queues of one topic. A snapshot has the state of all of them in a partition, and is one append. */
+/** Maximum number of queues per topic. A partition's snapshot of all its queues must fit in one append. */
 export const TOPIC_QUEUES_MAX = 50;
-/** Queues of a cluster. The settings of a name count as one more. */
+/** Maximum number of queues per cluster. The settings for a queue name count as one additional queue. */
 export const CLUSTER_QUEUES_MAX = 20_000;
-/** The sum of the partitions of all queues. Each takes memory at its leader once it has messages, and space in its log. */
+/** Maximum total partition count of all queues. Each uses leader memory and log space once it has messages. */
 export const QUEUE_PARTITIONS_MAX = 150_000;
 
-/** A queue on a topic. It never changes. */
+/** A queue on a topic. Immutable. */
 export interface QueueInfo
   extends Omit<CommandOf<"createQueue">, "topicEpoch" | "isExplicit" | "kind"> {
-  /** ⛔ No two queues ever have the same. So one that is created again, or whose topic is, knows nothing of the old one. */
+  /** ⛔ Never reused, so a re-created queue or topic doesn't inherit the state of its predecessor. */
   readonly id: number;
-  /** How many partitions the topic had then. In later ones the queue begins at the first message. */
+  /** The topic's partition count when the queue was created. Later partitions are consumed from the start. */
   readonly partitions: number;
 }
 
-/** The settings of all queues of one name. As those of Kafka's groups, they can be there before any queue. */
+/** The settings of all queues with one name. Like Kafka's group configs, they can exist before any queue does. */
 export interface QueueSettingsInfo {
   readonly name: string;
   readonly owner: string;
   readonly settings: SettingValues;
-  /** Who has chosen the settings of dead letters. A reset may remain here when `settings` is empty. */
+  /** The last change of each dead-letter setting. A reset may remain here even if `settings` is empty. */
   readonly choices: readonly DeadLetterSettingChange[];
 }
 
-/** The commands about queues. */
+/** The commands that {@link QueueTable} applies. */
 export type QueueCommand = CommandOf<"configureQueue" | "createQueue" | "deleteQueue">;
 
 const NONE: ReadonlyMap<string, QueueInfo> = new Map();
 
-/** A part of metadata. */
+/** Owns the queues, their settings and their quota usage. Part of `MetadataState`. */
 export class QueueTable {
   readonly byId: Map<number, QueueInfo> = new Map();
   readonly settings: Map<string, QueueSettingsInfo> = new Map();
@@ -56,30 +56,30 @@ export class QueueTable {
   readonly #byTopic: Map<string, Map<string, QueueInfo>> = new Map();
   readonly #shares: Shares = new Shares(CLUSTER_QUEUES_MAX);
   readonly #partitionShares: Shares = new Shares(QUEUE_PARTITIONS_MAX);
-  /** The partitions of each topic with queues, as `#partitionShares` counts them. */
+  /** Partition count of each topic that has queues, as charged to `#partitionShares`. */
   readonly #partitionCounts: Map<string, number> = new Map();
 
-  /** What counts toward {@link CLUSTER_QUEUES_MAX}. */
+  /** Current usage of {@link CLUSTER_QUEUES_MAX}. */
   get count(): number {
     return this.#shares.total;
   }
 
-  /** What counts toward {@link QUEUE_PARTITIONS_MAX}. */
+  /** Current usage of {@link QUEUE_PARTITIONS_MAX}. */
   get partitionCount(): number {
     return this.#partitionShares.total;
   }
 
-  /** The largest number of queues that one topic has. */
+  /** The largest number of queues on any topic. */
   get queuesPerTopicMax(): number {
     return this.#byTopic.values().reduce((most, { size }) => Math.max(most, size), 0);
   }
 
-  /** The topic's queues by their names. */
+  /** Returns the topic's queues by name. */
   of(topic: string): ReadonlyMap<string, QueueInfo> {
     return this.#byTopic.get(topic) ?? NONE;
   }
 
-  /** Returns why the command is refused, or `null`. */
+  /** Applies a command. Returns the rejection reason, or `null` on success. */
   apply(command: QueueCommand, { topics }: Pick<MetadataState, "topics">): string | null {
     if (command.kind === "deleteQueue") {
       const { id, mayRejoin } = command, queue = this.byId.get(id);
@@ -101,8 +101,8 @@ export class QueueTable {
   }
 
   /**
-   * Says why a worker may not create this queue by taking from it; `null`: it may, or the queue exists.
-   * ⛔ O4: a deleted queue stays deleted. Otherwise a worker that still runs gets all finished jobs again.
+   * Returns the reason why a take request can't create this queue automatically, or `null` if it can or the queue exists.
+   * ⛔ O4: a deleted queue stays deleted. Otherwise a running worker would receive all acknowledged messages again.
    */
   rejectionOf(
     topic: Pick<TopicInfo, "name" | "settings">,
@@ -114,38 +114,38 @@ export class QueueTable {
     if (!isDeleted && valueOf(TOPIC_SETTINGS.autoCreateQueues, topic.settings)) return null;
     const reason = isDeleted
       ? `queue ${name} of ${topic.name} was deleted`
-      : `${topic.name} has no queue ${name}, and has auto.create.queues.enable=false`;
-    return `${reason}. To create the queue, PUT it, or run walrus cli queues set`;
+      : `queue ${name} of ${topic.name} does not exist, and auto.create.queues.enable=false`;
+    return `${reason}: create it with a PUT request or with walrus cli queues set`;
   }
 
-  /** Why there is no room for another queue, or for the settings of another name; `null`: there is. */
+  /** Checks the limits for a new queue, or for the settings of a new name. Returns an error message, or `null`. */
   problemWith(
     { owner, partitions = 0, topic = "" }: { owner: string; topic?: string; partitions?: number },
   ): string | null {
-    const who = owner || "nobody", ofTopic = this.of(topic), total = ofTopic.size;
+    const who = owner || "no user", ofTopic = this.of(topic), total = ofTopic.size;
     const used = ofTopic.values().reduce((sum, queue) => sum + Number(queue.owner === owner), 0);
-    // Without rights there are no users to leave room for.
+    // Without authorization there are no other users to reserve capacity for.
     const room = owner === ""
       ? TOPIC_QUEUES_MAX - total
       : Math.max(capacityIn({ max: TOPIC_QUEUES_MAX, total, used }), Number(used === 0));
     if (total >= TOPIC_QUEUES_MAX || room <= 0) {
-      return `${topic} has ${total} of at most ${TOPIC_QUEUES_MAX} queues, and ${used} of them are ` +
-        `those of ${who}, which is its limit: walrus cli queues lists them, ` +
-        `walrus cli queues delete removes one`;
+      return `queue limit reached for ${topic}: it has ${total} of at most ${TOPIC_QUEUES_MAX} queues, ` +
+        `${used} of them owned by ${who}. List them with walrus cli queues, ` +
+        `and delete unused ones with walrus cli queues delete`;
     }
     const shares = this.#partitionShares;
     if (partitions > 0 && partitions > shares.capacityFor(owner)) {
       const { max, total } = shares, used = shares.usedBy(owner);
-      return `a queue on ${topic} needs ${partitions} partitions. The cluster's queues have ` +
-        `${total} of at most ${max}, and ${used} of them are in queues of ${who}: ` +
-        `delete some, or use a topic with fewer partitions`;
+      return `queue partition limit reached: a queue on ${topic} needs ${partitions} partitions, and the ` +
+        `cluster's queues use ${total} of at most ${max}, ${used} of them owned by ${who}. ` +
+        `Delete unused queues, or use a topic with fewer partitions`;
     }
     if (this.#shares.capacityFor(owner) > 0) return null;
-    return `the cluster has ${this.#shares.total} of at most ${CLUSTER_QUEUES_MAX} queues, and ` +
-      `${this.#shares.usedBy(owner)} of them are those of ${owner || "nobody"}: delete some`;
+    return `queue limit reached: the cluster has ${this.#shares.total} of at most ${CLUSTER_QUEUES_MAX} ` +
+      `queues, ${this.#shares.usedBy(owner)} of them owned by ${who}. Delete unused queues`;
   }
 
-  /** For snapshots, too. */
+  /** Adds a queue without checking limits. Also used to load snapshots. */
   add(queue: QueueInfo): void {
     this.byId.set(queue.id, queue);
     const ofTopic = this.#byTopic.get(queue.topic) ?? new Map<string, QueueInfo>();
@@ -156,7 +156,7 @@ export class QueueTable {
     this.#partitionShares.add(queue.owner, count);
   }
 
-  /** The topic has this many partitions now. */
+  /** Updates quota usage after the topic's partition count has changed. */
   updatePartitions(topic: string, count: number): void {
     const before = this.#partitionCounts.get(topic);
     if (before === undefined) return;
@@ -167,9 +167,9 @@ export class QueueTable {
   }
 
   /**
-   * Why the topic's queues leave no room for this number of new partitions; `null`: they do.
+   * Checks the queue limits for adding `count` partitions to the topic. Returns an error message, or `null`.
    *
-   * @param affordable The limit of the asking node's memory. Nodes may differ in it, so `apply` can't check it.
+   * @param affordable The limit derived from the local `--memory`. It varies by node, so `apply()` can't check it.
    */
   problemWithPartitions(
     topic: string,
@@ -179,15 +179,15 @@ export class QueueTable {
     const { size } = this.of(topic), { total } = this.#partitionShares;
     const max = Math.min(QUEUE_PARTITIONS_MAX, affordable);
     if (size === 0 || total + size * count <= max) return null;
-    return `${topic} can't get ${count} more partitions: it has ${size} queues, and the cluster's ` +
-      `queues have ${total} of at most ${max} partitions. Delete queues: walrus cli queues lists them` +
-      (max === affordable ? ". Or raise --memory" : "");
+    return `cannot add ${count} partitions to ${topic}: it has ${size} queues, and the cluster's ` +
+      `queues use ${total} of at most ${max} partitions. Delete unused queues (see walrus cli queues)` +
+      (max === affordable ? ", or raise --memory" : "");
   }
 
   /**
-   * Why the asking node's memory has no room for a new queue; `null`: it has.
+   * Checks a new queue against the local memory limit. Returns an error message, or `null`.
    *
-   * @param limit `proposed`: the partitions of the queues that the node is creating.
+   * @param limit `proposed` is the partition count of the queues that this node is currently creating.
    */
   problemWithMemory(
     { owner, partitions, topic }: { owner: string; topic: string; partitions: number },
@@ -197,17 +197,18 @@ export class QueueTable {
     if (max >= shares.max) return null;
     const total = shares.total + proposed, used = shares.usedBy(owner) + proposed;
     if (partitions <= (owner === "" ? max - total : capacityIn({ max, total, used }))) return null;
-    return `a queue on ${topic} needs ${partitions} partitions. The cluster's queues have ${total}, ` +
-      `this node's memory allows ${max}, and a user has a share of that. Delete some, or raise --memory`;
+    return `a queue on ${topic} needs ${partitions} partitions, but the cluster's queues use ${total}, ` +
+      `this node's memory allows ${max}, and each user is limited to a fair share: ` +
+      `delete unused queues, or raise --memory`;
   }
 
-  /** The same for settings. */
+  /** Adds settings without checking limits. Also used to load snapshots. */
   addSettings(info: QueueSettingsInfo): void {
     this.settings.set(info.name, info);
     this.#shares.add(info.owner, 1);
   }
 
-  /** The topic is deleted. Returns whether it had queues. */
+  /** Deletes the queues of a deleted topic. Returns whether there were any. */
   deleteAllOf(topic: string): boolean {
     const all = [...this.of(topic).values()];
     for (const { id } of all) this.#delete(id);

@@ -1,14 +1,14 @@
 /**
- * Applies the command that changes a topic's replication factor, or the nodes that its partitions are assigned to. Pure.
+ * Applies `reassignTopic`, which changes a topic's replication factor or replica assignments. No I/O.
  *
- * ⛔ It changes only the target, and no segment. Every quorum is a majority of one segment's own replica set. If an open
- * segment's set changed, a recovery could miss acknowledged entries:
+ * ⛔ The command changes only the target, never a segment. Every quorum is a majority of one segment's own replica set.
+ * If the replica set of an open segment changed, a recovery could miss acknowledged messages:
  *
- * 1. Node 1 is the only replica, and acknowledges an entry.
- * 2. The set becomes {1, 2, 3}. Node 1 stops.
- * 3. Nodes 2 and 3 are a majority. They seal the segment without the entry.
+ * 1. Node 1 is the only replica, and acknowledges a message.
+ * 2. The replica set becomes {1, 2, 3}. Node 1 fails.
+ * 3. Nodes 2 and 3 are a majority. They seal the segment without the message.
  *
- * So the leader seals the open segment, and the next one gets the new set. Repair copies and drops sealed replicas.
+ * Instead, the leader seals the open segment, and the next one uses the new replica set. Repair moves sealed segments.
  *
  * @module
  */
@@ -17,7 +17,7 @@ import type { CommandOf } from "./command.ts";
 import type { Change } from "./outcome.ts";
 import type { MetadataState } from "./state.ts";
 
-/** Returns why the command is refused, or `null`. */
+/** Applies `reassignTopic`. Returns the rejection reason, or `null` on success. */
 export function applyReassignment(
   state: MetadataState,
   command: CommandOf<"reassignTopic">,
@@ -27,13 +27,13 @@ export function applyReassignment(
   const topic = state.topics.get(command.topic);
   if (topic?.topicEpoch !== command.topicEpoch) return `topic ${command.topic} was deleted`;
   if (topic.reassignments !== command.expectedReassignments) {
-    return `topic ${topic.name} was reassigned meanwhile`;
+    return `topic ${topic.name} was reassigned concurrently`;
   }
-  if (replicationFactor < 1) return "a topic has at least one replica";
+  if (replicationFactor < 1) return "the replication factor must be at least 1";
   for (const { index, nodes } of assignments) {
     if (index >= topic.partitions.length) return `topic ${topic.name} has no partition ${index}`;
     if (nodes.length > 0 && nodes.length !== replicationFactor) {
-      return `partition ${index} is assigned to ${nodes.length} nodes, not ${replicationFactor}`;
+      return `partition ${index} is assigned to ${nodes.length} nodes, but the replication factor is ${replicationFactor}`;
     }
   }
   const isOtherFactor = replicationFactor !== topic.replicationFactor;

@@ -1,6 +1,6 @@
 /**
- * What metadata knows of compaction: which log replaces which segments, and how far a partition is clean
- * (spec/DESIGN.md, "Compaction"). Pure.
+ * The metadata of compaction: which log replaces which segments, and how much of a partition is cleaned (see
+ * docs/internals/compaction.md). No I/O.
  *
  * @module
  */
@@ -19,10 +19,10 @@ import type { MetadataState } from "./state.ts";
 import { isLossy } from "./stored.ts";
 import { isCompacted } from "./topic_settings.ts";
 
-/** Dates of tombstones that a partition keeps. */
+/** Maximum number of {@link TombstoneDate} entries per partition. */
 export const TOMBSTONE_DATES_MAX = 32;
 
-/** A partition that was never compacted. */
+/** The initial compaction state of a partition. */
 export const NEVER_COMPACTED: CompactionInfo = {
   generation: 0,
   rewrite: null,
@@ -33,15 +33,15 @@ export const NEVER_COMPACTED: CompactionInfo = {
   keyless: 0,
 };
 
-/** How many nodes must hold a new log before it replaces segments. Silent nodes count: they may have the old ones. */
+/** Number of replicas that a new log needs before the swap. Unresponsive nodes count, as they may have the old logs. */
 export function copiesNeeded({ draining, nodes }: MetadataState, topic: TopicInfo): number {
   return majorityOf(Math.min(topic.replicationFactor, nodes.size - draining.size));
 }
 
 /**
- * ⛔ Whether nobody will ever need this log of a segment that exists: it isn't the segment's, and can't become that. A node
- * whose metadata is old doesn't know the generation yet, and keeps the log. No time limit decides: the node that proposes a
- * swap may stand still for any time.
+ * ⛔ Whether this generation of an existing segment is superseded: it is not the current one and can never become it. A
+ * node with stale metadata hasn't seen the generation yet, and retains the log. The decision uses no timeout, because
+ * the node that proposes the swap may pause indefinitely.
  */
 export function isPassed(
   { compaction }: PartitionInfo,
@@ -52,7 +52,7 @@ export function isPassed(
   return generation < compaction.generation || compaction.rewrite === null;
 }
 
-/** Applies a command of compaction. Returns why it is refused, or `null`. */
+/** Applies a compaction command. Returns the rejection reason, or `null` on success. */
 export function applyRewrite(
   state: MetadataState,
   command: CommandOf<"beginRewrite" | "replaceSegments" | "endCompaction">,
@@ -76,7 +76,7 @@ export function applyRewrite(
 function begin(partition: PartitionInfo, command: CommandOf<"beginRewrite">): string | null {
   const { generation, node, nodeEpoch, segment } = command;
   const { generation: last, rewrite } = partition.compaction;
-  // ⛔ Only a repetition gets the same generation. Two nodes would write different logs of one name.
+  // ⛔ Only a duplicate command gets the same generation. Otherwise two nodes could write different logs with one name.
   const isRepeated = generation === last && rewrite?.nodeEpoch === nodeEpoch &&
     rewrite.segment === segment;
   if (generation !== last + 1 && !isRepeated) return takenOver(partition);
@@ -95,46 +95,48 @@ function replace(
 ): string | null {
   const { compaction, name, segments, topic } = partition;
   const { generation, replicas } = command;
-  // ⛔ Otherwise nodes may have deleted the new log already.
+  // ⛔ If the rewrite is superseded, nodes may already have deleted the new log.
   if (compaction.rewrite === null || generation !== compaction.generation) {
     return takenOver(partition);
   }
   const at = segments.findIndex(({ number }) => number === compaction.rewrite!.segment);
   const old = at < 0 ? [] : segments.slice(at, at + command.segments.length);
-  if (old[0]?.generation === generation) return null; // a repetition
+  if (old[0]?.generation === generation) return null; // duplicate
   if (!isCompacted(topic) && !command.keepsMessages) return `${name} is no longer compacted`;
-  // ⛔ The operator deletes the old folder when no segment needs it. A late command must not name it again.
+  // ⛔ The operator deletes the old prefix once it is unreferenced. A delayed command must not reference it again.
   if (command.object?.folder.endsWith(state.backup.suffix) === false) {
-    return "the backup has moved to a new folder";
+    return "the backup has moved to a new prefix";
   }
-  // ⛔ Otherwise what was trimmed meanwhile would be back.
+  // ⛔ A stale log would resurrect data that has since been deleted.
   const areSame = old.length > 0 &&
     command.segments.every(({ generation, number }, i) =>
       old[i]?.number === number && old[i].generation === generation && old[i].count !== null
     );
   if (!areSame || old.some(({ manifest }) => manifest !== undefined)) {
-    return `the segments of ${name} have changed meanwhile`;
+    return `the segments of ${name} were modified concurrently`;
   }
   const count = old.reduce((sum, segment) => sum + segment.count!, 0);
-  if (count !== command.count) return `the new log has ${command.count} offsets, not ${count}`;
+  if (count !== command.count) {
+    return `the compacted log has ${command.count} offsets, expected ${count}`;
+  }
   const holders = replicas.filter((id) => state.nodes.has(id));
   if (holders.length < copiesNeeded(state, topic)) {
-    return `only ${holders.length} of the nodes hold the new log of ${name}`;
+    return `the compacted log of ${name} has too few replicas (${holders.length})`;
   }
   const { producersSegment, queuesSegment } = partition;
   const hasQueues = old.some(({ number }) => number === queuesSegment);
   if (hasQueues && command.carriedOver < queuesSegment!) {
-    return `only segment ${queuesSegment} has the queues of ${name}`;
+    return `segment ${queuesSegment} has the only copy of the queue state of ${name}`;
   }
   if (old.some(({ number }) => number === producersSegment)) {
     // ⛔ The new log has no control records.
     if (command.carriedOver < producersSegment!) {
-      return `only segment ${producersSegment} knows the producers of ${name}`;
+      return `segment ${producersSegment} has the only copy of the producer state of ${name}`;
     }
     partition.producersSegment = null;
   }
   if (hasQueues) partition.queuesSegment = null;
-  // Its aborted messages are gone, and so are those of earlier segments.
+  // The new log has no aborted messages, and neither do earlier segments.
   const last = old.at(-1)!;
   if (
     partition.aborted.some(({ segment }) => segment >= old[0]!.number && segment <= last.number)
@@ -143,15 +145,15 @@ function replace(
       segment < old[0]!.number || segment > last.number
     );
   }
-  // ⛔ It keeps the lowest number, which is its leader epoch. A client that has read in the first segment asks where that
-  // epoch ends. The end of an earlier one would tell it that messages were truncated.
+  // ⛔ The merged segment keeps the lowest number as its leader epoch. A consumer that has read from the first segment
+  // requests the end offset of that epoch. If it received the end of an earlier epoch, it would report log truncation.
   const { isTruncatedByRestore: _, stateBytes: _removed, ...first } = old[0]!;
   const mayHaveLost = old.some((segment) => segment.mayHaveLost);
   segments.splice(at, old.length, {
     ...first,
     generation,
     replicas: state.shared(holders),
-    // ⛔ The objects of the old logs don't count. Otherwise the new one could be released without ever being uploaded.
+    // ⛔ Don't inherit the old logs' objects. Otherwise the new log could be offloaded without ever being uploaded.
     stored: command.object?.folder ?? null,
     sha256: command.object?.sha256 ?? null,
     count,
@@ -159,7 +161,7 @@ function replace(
     bytes: command.bytes,
     mayHaveLost,
     sealedMs: last.sealedMs,
-    // ⛔ It goes on counting, so that a repair of the old log is refused: its node doesn't hold the new one.
+    // ⛔ Increment the counter, so that a repair of the old log is rejected. Its target node doesn't have the new log.
     replicaChanges: first.replicaChanges + 1,
     timestampMsMax: command.timestampMsMax,
     ...mayHaveLost && !old.some(isLossy) && { isTruncatedByRestore: true },
@@ -170,7 +172,7 @@ function replace(
 function end(partition: PartitionInfo, command: CommandOf<"endCompaction">): string | null {
   const { compaction } = partition;
   if (command.generation !== compaction.generation) return takenOver(partition);
-  if (compaction.rewrite === null) return null; // a repetition
+  if (compaction.rewrite === null) return null; // duplicate
   partition.compaction = { ...compaction, rewrite: null };
   if (command.result === null) return null;
   const { cleanedBefore, hasTombstones, keyless, ms, purgedBefore, readBefore } = command.result;
@@ -190,12 +192,12 @@ function end(partition: PartitionInfo, command: CommandOf<"endCompaction">): str
   return null;
 }
 
-/** ⛔ Without a date, its tombstones have the next one: they stay longer, never shorter. */
+/** Selects the entry to drop. ⛔ Its tombstones inherit the next entry's time, so they never expire early. */
 function nearestToNext(dates: readonly TombstoneDate[]): number {
   const distances = dates.slice(1).map(({ ms }, i) => ms - dates[i]!.ms);
   return distances.indexOf(Math.min(...distances));
 }
 
 function takenOver({ name }: PartitionInfo): string {
-  return `another run has taken over the compaction of ${name}`;
+  return `compaction of ${name} was superseded by another run`;
 }

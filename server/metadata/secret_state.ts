@@ -1,5 +1,5 @@
 /**
- * The rotations of the nodes' secret (`membership/secret_rotation.ts`). Metadata never has the secret in plain text. Pure.
+ * Rotation state of the cluster secret (see `secret_rotation.ts`). Metadata never contains the plaintext. No I/O.
  *
  * @module
  */
@@ -8,35 +8,35 @@ import type { CommandOf } from "./command.ts";
 import type { Change } from "./outcome.ts";
 import type { MetadataState } from "./state.ts";
 
-/** What metadata knows about the secret. */
+/** The rotation state of the cluster secret. */
 export interface SecretState {
   /** Number of rotations. */
   readonly generation: number;
-  /** The last one (`membership/sealed_secret.ts`); empty if there was none. */
+  /** The encrypted secret of the last rotation (see `sealed_secret.ts`). Empty if it was never rotated. */
   readonly rotation: Uint8Array;
-  /** Whether a node was removed since. */
+  /** Whether a rotation is due because a node was removed after the last one. */
   readonly isDue: boolean;
 }
 
-/** The state of a new cluster, or of a restored one. */
+/** The initial state for a new or restored cluster. */
 export const FIRST_SECRET: SecretState = {
   generation: 0,
   rotation: new Uint8Array(0),
   isDue: false,
 };
 
-/** Returns why the command is refused, or `null`. Of two rotations to the same generation, the first one counts. */
+/** Applies `rotateSecret`. The first rotation to a generation wins. Returns the rejection reason, or `null`. */
 export function applyRotation(
   state: Pick<MetadataState, "nodes" | "secret">,
   { generation, recipients, rotation }: CommandOf<"rotateSecret">,
   changes: Change[],
 ): string | null {
   if (generation <= state.secret.generation) return null;
-  // ⛔ A member that is left out could never connect again, and a removed node must not be among them.
+  // ⛔ The recipients must be exactly the members. An omitted member could never reconnect; a removed node must not.
   const members = [...state.nodes.values()].map(({ publicKey }) => publicKey);
   const isForMembers = members.join() === recipients.join();
   if (generation !== state.secret.generation + 1 || !isForMembers) {
-    return "a node has joined, left or restarted during the rotation: try again";
+    return "a node joined, left or restarted during the rotation: retry";
   }
   state.secret = { generation, rotation: rotation.slice(), isDue: false };
   changes.push({ kind: "secret" });

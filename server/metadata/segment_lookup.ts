@@ -1,5 +1,5 @@
 /**
- * Finds a partition's segments by number or offset. Pure.
+ * Finds a partition's segments by number or offset. No I/O.
  *
  * @module
  */
@@ -11,35 +11,35 @@ import type { FoldedRange, PartitionInfo, SegmentInfo } from "./partition_info.t
 /** Returns the partition's only open segment. A recovery may be sealing it. */
 export function openSegmentOf(partition: PartitionInfo): SegmentInfo {
   const last = partition.segments.at(-1);
-  assert(last && last.count === null, "the last segment of a partition is open");
+  assert(last && last.count === null, "the last segment of a partition must be open");
   return last;
 }
 
-/** Returns the segment with that number, if the partition has it and it isn't folded. */
+/** Returns the segment with this number, unless it doesn't exist or is folded. */
 export function segmentOf(partition: PartitionInfo, number: number): SegmentInfo | undefined {
   const segment = partition.segments[indexFrom(partition, number)];
   return segment?.number === number && segment.manifest === undefined ? segment : undefined;
 }
 
-/** Returns the folded range that spans this number. Only its manifest knows whether there is such a segment. */
+/** Returns the folded range that spans this number. Only the manifest shows whether the segment itself exists. */
 export function foldedRangeOf(partition: PartitionInfo, number: number): FoldedRange | undefined {
   const entry = partition.segments[indexFrom(partition, number + 1) - 1];
   return (entry?.manifest?.lastNumber ?? -1) >= number ? entry as FoldedRange : undefined;
 }
 
-/** The number of the last segment that the entry stands for. */
+/** Returns the number of the last segment that the entry represents. */
 export function lastNumberOf({ manifest, number }: SegmentInfo): number {
   return manifest?.lastNumber ?? number;
 }
 
-/** The index of the first segment with at least that number. */
+/** Returns the index of the first entry whose number is at least `number`. */
 export function indexFrom({ segments }: Pick<PartitionInfo, "segments">, number: number): number {
   return bisect(segments.length, (at) => segments[at]!.number < number);
 }
 
 /**
- * The offset after the segment's last entry, also of one that was dropped without entries; Infinity for the open one.
- * For a folded segment it is the end of its range. `undefined`: it was trimmed, belongs to a deleted topic, or doesn't exist yet.
+ * Returns the segment's exclusive end offset, even if it was dropped as empty. Returns Infinity for the open segment,
+ * the end of the range for a folded segment, and `undefined` if the segment was deleted or doesn't exist yet.
  */
 export function endOfSegment(partition: PartitionInfo, number: number): number | undefined {
   const segment = foldedRangeOf(partition, number) ??
@@ -49,7 +49,7 @@ export function endOfSegment(partition: PartitionInfo, number: number): number |
   return segment.count === null ? Infinity : segment.baseOffset + segment.count;
 }
 
-/** Offset of the first entry that is not trimmed, or of the next one to come. */
+/** Returns the partition's log start offset. */
 export function logStartOffsetOf(partition: PartitionInfo): number {
   return Math.max(partition.segments[0]!.baseOffset, partition.deleteRecordsOffset);
 }
@@ -57,7 +57,7 @@ export function logStartOffsetOf(partition: PartitionInfo): number {
 /**
  * Returns the segment or the folded range that contains the offset. Future offsets belong to the open one.
  *
- * @throws {TrimmedError} if the entry was trimmed.
+ * @throws {TrimmedError} if the offset is below the log start offset.
  */
 export function segmentAt(partition: PartitionInfo, offset: number): SegmentInfo {
   if (offset < logStartOffsetOf(partition)) {
@@ -68,6 +68,6 @@ export function segmentAt(partition: PartitionInfo, offset: number): SegmentInfo
     });
   }
   const { segments } = partition;
-  // Empty segments have the same base offset as the next one: the search ends at the last of them.
+  // An empty segment has the same base offset as its successor, so find the last match.
   return segments[bisect(segments.length, (at) => segments[at]!.baseOffset <= offset) - 1]!;
 }

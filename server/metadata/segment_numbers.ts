@@ -1,6 +1,6 @@
 /**
- * The end of a partition's segment numbers. A segment's number is also Kafka's leader epoch, which has 31 bits and
- * never goes back. So numbers are not reused, not even by the next topic of the same name.
+ * Limits on segment numbers. A segment's number is also its Kafka leader epoch, which has 31 bits and never decreases.
+ * Numbers are therefore not reused, even by a re-created topic.
  *
  * @module
  */
@@ -8,11 +8,11 @@
 import { INT32_MAX } from "../../world/mod.ts";
 import { RejectedError } from "../common/mod.ts";
 
-/** ⛔ A segment with this number is never sealed: its successor would have no leader epoch. */
+/** ⛔ A segment with this number is never sealed, because the next leader epoch would overflow. */
 export const SEGMENT_NUMBER_MAX: number = INT32_MAX;
 /**
- * A segment with a higher number takes no messages. The rest is left for failovers and restores, so that consumers can
- * still read the partition.
+ * Segments with a higher number reject writes. The remaining numbers are reserved for failovers and restores, so that
+ * the partition stays readable.
  */
 export const WRITABLE_SEGMENT_NUMBER_MAX = 2_000_000_000;
 
@@ -20,7 +20,7 @@ export const WRITABLE_SEGMENT_NUMBER_MAX = 2_000_000_000;
 export function mustBeWritable(partition: string, segment: number): void {
   if (segment <= WRITABLE_SEGMENT_NUMBER_MAX) return;
   throw new RejectedError(
-    `${partition} has used its ${WRITABLE_SEGMENT_NUMBER_MAX} segment numbers, and is read-only: ` +
-      `write to a topic with another name`,
+    `${partition} has exhausted its ${WRITABLE_SEGMENT_NUMBER_MAX} segment numbers and is read-only: ` +
+      `write to a topic with a different name`,
   );
 }

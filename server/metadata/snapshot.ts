@@ -1,7 +1,7 @@
 /**
  * Encodes the metadata state for Raft snapshots.
  *
- * Count and length of an unsealed segment, the last of each partition, are 0. Base offsets follow from the order.
+ * The open segment of each partition is encoded with count and length 0. Base offsets are derived from the counts.
  *
  * @module
  */
@@ -59,15 +59,15 @@ const STATE_OPEN = 0;
 const STATE_SEALING = 1;
 const STATE_SEALED = 2;
 const TRUNCATED_BY_RESTORE = 2;
-/** Bytes between two pauses: about 130 partitions. */
+/** Bytes to process between yields, about 130 partitions. */
 const STEP_BYTES = 16 * 1024;
 
-/** Each node epoch and folder once, with its place in the list: thousands of segments share a few. */
+/** Dictionary that maps node epochs and bucket prefixes to indexes. Thousands of segments share a few values. */
 type Epochs = Map<string, number>;
 
-/** What comes before the topics. */
+/** The cluster-wide fields at the start of a snapshot. */
 const HEAD = struct({
-  /** Deleted topics, with the numbers of their next first segments. */
+  /** Deleted topics, each with the first segment number to use if it is re-created. */
   deleted: list(struct({ topic: string, next: u32 })),
   firstSegmentMin: u32,
   nodes: list(nodeInfo),
@@ -89,7 +89,7 @@ const HEAD = struct({
   }),
 });
 
-/** Between the queues and the topics: the node epochs and the folders of the bucket that segments refer to. */
+/** The dictionary of node epochs and bucket prefixes. It follows the queues and precedes the topics. */
 const EPOCHS = list(string);
 
 const TOPIC: Field<Omit<TopicInfo, "leads" | "partitions">> = struct({
@@ -125,7 +125,7 @@ const TRANSACTIONS = struct<Pick<PartitionInfo, "aborted" | "firstUnstableOffset
   }),
 });
 
-/** `null`: the partition was never compacted. */
+/** `null` if the partition was never compacted. */
 const COMPACTION: Field<CompactionInfo | null> = orNull(struct<CompactionInfo>({
   generation: u32,
   rewrite: orNull(struct({ node: u32, nodeEpoch: string, segment: u32 })),
@@ -168,7 +168,7 @@ const QUEUES = struct({
   ),
 });
 
-/** Encodes the whole state. Equal states give equal bytes, since maps keep the order of the commands. */
+/** Encodes the complete state. The output is deterministic, because maps iterate in command order. */
 export function encodeSnapshot(state: MetadataState): Uint8Array {
   return resultOf(encodeSnapshotInSteps(state, new StateCapture(state)));
 }
@@ -181,8 +181,8 @@ function resultOf<T>(steps: Iterator<void, T>): T {
 }
 
 /**
- * The same with pauses. ⛔ Make the capture in the turn of the first step, and tell it each command that is applied in a
- * pause.
+ * Incremental version of {@link encodeSnapshot}. ⛔ Create the capture in the same event loop turn as the first step,
+ * and pass it every command that is applied between steps.
  */
 export function* encodeSnapshotInSteps(
   state: MetadataState,
@@ -207,7 +207,7 @@ export function* encodeSnapshotInSteps(
   return concatBytes([writer.view, topics.view]);
 }
 
-/** All but the topics. */
+/** Encodes everything except the topics. */
 function encodeHead(state: MetadataState): ByteWriter {
   const writer = new ByteWriter();
   const { byName, lastVersion, secret } = state.users;
@@ -241,18 +241,18 @@ function encodeHead(state: MetadataState): ByteWriter {
 }
 
 /**
- * A topic is {@link TOPIC}, the count of its partitions in 4 bytes, and for each:
+ * A topic is encoded as {@link TOPIC} and a 4-byte partition count, followed by each partition:
  *
- * | bytes | |
- * | ----- | - |
- * | 8, 8 | shared cursor, first offset that isn't hidden |
- * | 4, 4 | last segment that knows producers, and that has the queues; 0: none |
- * | 4, 4 | oldest segment with a list of delayed messages, or 0; number of folds |
+ * | bytes | field |
+ * | ----- | ----- |
+ * | 8, 8 | shared cursor, `deleteRecordsOffset` |
+ * | 4, 4 | `producersSegment`, `queuesSegment`; 0 for none |
+ * | 4, 4 | `listsFrom` or 0, number of folds |
  * | … | {@link TRANSACTIONS} |
- * | 8 | base offset of its first segment |
- * | 4, … | count of segments, and these |
+ * | 8 | base offset of the first segment |
+ * | 4, … | segment count, segments |
  * | … | {@link COMPACTION} |
- * | 4 + 4 n | the nodes that it is assigned to |
+ * | 4 + 4 n | assigned node ids |
  */
 function writePartition(writer: ByteWriter, partition: PartitionInfo, epochs: Epochs): void {
   const { compaction, cursor, deleteRecordsOffset, producersSegment, segments } = partition;
@@ -268,22 +268,23 @@ function writePartition(writer: ByteWriter, partition: PartitionInfo, epochs: Ep
 }
 
 /**
- * By hand, as there may be a million:
+ * Encodes a segment. The codec is handwritten for speed, because a snapshot may contain a million segments.
  *
- * | bytes | |
- * | ----- | - |
- * | 4, 4 | its number and generation |
- * | 4, 4 | leader, and the index of its node epoch in the list of all |
+ * | bytes | field |
+ * | ----- | ----- |
+ * | 4, 4 | number, generation |
+ * | 4, 4 | leader, dictionary index of its node epoch |
  * | 4 + 4 n | replica ids |
  * | 1 | 0 open, 1 sealing, 2 sealed |
- * | 8, 8, 8, 1 | sealed count, sealed length, payload bytes; may have lost: 0 no, 1 yes, 2 only by a restore |
- * | 8 | when it was sealed |
- * | 4 | how often repair has changed its replicas |
+ * | 8, 8, 8 | message count, sealed length, payload bytes |
+ * | 1 | possible data loss: 0 no, 1 yes, 2 only truncated by a restore |
+ * | 8 | seal time |
+ * | 4 | `replicaChanges` |
  * | 8 | largest timestamp |
- * | 4 | 0, or 1 + the index of its folder in the list of all |
- * | 1 or 33 | whether the SHA-256 of its object's index follows, and that |
- * | 1 or 9 | whether `stateBytes` follows, and that |
- * | 1 or 45 | whether {@link MANIFEST} follows, and that |
+ * | 4 | 1 + dictionary index of the bucket prefix, or 0 |
+ * | 1 or 33 | presence flag, SHA-256 of the object's index |
+ * | 1 or 9 | presence flag, `stateBytes` |
+ * | 1 or 45 | presence flag, {@link MANIFEST} |
  */
 function writeSegment(writer: ByteWriter, segment: SegmentInfo, epochs: Epochs): void {
   writer.u32(segment.number).u32(segment.generation).u32(segment.leader);
@@ -304,12 +305,12 @@ function writeSegment(writer: ByteWriter, segment: SegmentInfo, epochs: Epochs):
   if (segment.manifest !== undefined) MANIFEST.write(writer, segment.manifest);
 }
 
-/** @throws {MalformedError} for an unknown format, or incomplete bytes. */
+/** Decodes a snapshot. @throws {MalformedError} if the version is unsupported or the input is truncated. */
 export function decodeSnapshot(bytes: Uint8Array): MetadataState {
   return resultOf(decodeSnapshotInSteps(bytes));
 }
 
-/** The same with pauses. */
+/** Incremental version of {@link decodeSnapshot}. */
 export function* decodeSnapshotInSteps(bytes: Uint8Array): Generator<void, MetadataState> {
   const reader = new ByteReader(bytes);
   const state = new MetadataState();
@@ -439,7 +440,7 @@ function readSegment(
     replicaChanges,
     timestampMsMax,
   };
-  // A spread would reserve room for these rare fields in every segment.
+  // Assigned separately, because a spread would allocate space for these rare fields in every segment.
   if (loss === TRUNCATED_BY_RESTORE) segment.isTruncatedByRestore = true;
   if (reader.bool()) segment.stateBytes = reader.u64();
   return reader.bool() ? { ...segment, manifest: MANIFEST.read(reader) } : segment;
@@ -452,7 +453,9 @@ function placeIn(epochs: Epochs, epoch: string): number {
 
 function nodeEpochAt(epochs: readonly string[], index: number): string {
   const epoch = epochs[index];
-  if (epoch === undefined) throw new MalformedError(`metadata snapshot has no epoch ${index}`);
+  if (epoch === undefined) {
+    throw new MalformedError(`metadata snapshot has an invalid dictionary index ${index}`);
+  }
   return epoch;
 }
 

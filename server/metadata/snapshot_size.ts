@@ -1,5 +1,5 @@
 /**
- * How large metadata is, and how near to the limit of a Raft snapshot. Pure.
+ * Estimates the size of the metadata, relative to the size limit of a Raft snapshot. No I/O.
  *
  * @module
  */
@@ -7,17 +7,17 @@
 import { MAX_SNAPSHOT_BYTES } from "../../raft/mod.ts";
 import type { MetadataState } from "./state.ts";
 
-/** Bytes in a snapshot. A segment has three replicas and an object. Each partition counts as a topic of its own. */
+/** Encoded sizes, assuming three replicas and an object per segment, and one partition per topic. */
 const BYTES = { partition: 128, segment: 116, aborted: 21 } as const;
 
-/** From this size on, `check` warns. */
+/** Metadata size at which the `check` command warns. */
 export const METADATA_WARNING_BYTES: number = MAX_SNAPSHOT_BYTES / 2;
-/** From this size on, `segment.ms` and `local.retention.ms` seal no segments. */
+/** Metadata size at which `segment.ms` and `local.retention.ms` stop triggering rollovers. */
 export const METADATA_SOFT_LIMIT_BYTES: number = MAX_SNAPSHOT_BYTES * 3 / 4;
 
 /**
- * Estimates the size of a snapshot from the partitions and their entries. The size of the last snapshot wouldn't do: with a
- * large state it is weeks old, and doesn't show that a topic was deleted.
+ * Estimates the snapshot size from the partition and segment counts. The size of the last snapshot is not usable: for a
+ * large state it can be weeks old, so it doesn't reflect deleted topics.
  */
 export function estimatedSnapshotBytes({ partitions }: Pick<MetadataState, "partitions">): number {
   let bytes = BYTES.partition * partitions.size;

@@ -1,5 +1,5 @@
 /**
- * The metadata state: a deterministic function of its commands (spec/DESIGN.md §5). Pure: no clock, no I/O.
+ * The metadata state, a deterministic function of its commands (see docs/internals/metadata.md). No clock and no I/O.
  *
  * @module
  */
@@ -51,62 +51,62 @@ export * from "./partition_info.ts";
 export * from "./segment_lookup.ts";
 
 /**
- * Partitions of a cluster. Each node knows all of them, and one that leads them all must start with 1 GiB: each takes 4 to
- * 8 KB there, most as a topic of its own.
+ * Maximum number of partitions in a cluster. A node that leads all of them must be able to start with 1 GiB of memory.
+ * Each uses 4 to 8 KB on its leader; the upper value applies to single-partition topics.
  */
 export const CLUSTER_PARTITIONS_MAX = 75_000;
-/** Deleted topics that are remembered by name. */
+/** Maximum number of deleted topics that are tracked by name. */
 export const DELETED_NAMES_MAX = 10_000;
 
-/** Maximum number of replica sets that are remembered for sharing. 48 nodes have millions of sets of five. */
+/** Maximum number of interned replica sets. 48 nodes can form millions of different sets of five. */
 const SHARED_SETS_MAX = 65_536;
 const LEADER_NOT_REPLICA = "the leader of a segment must be one of its replicas";
 
-/** Nodes, partitions and users, after the last applied command. */
+/** The cluster's nodes, topics, partitions and users as of the last applied command. Owned by `MetadataMachine`. */
 export class MetadataState {
   readonly nodes: Map<number, NodeInfo> = new Map();
-  /** Nodes that are being removed: they get nothing new. */
+  /** Nodes that are being removed. No new segments are placed on them. */
   readonly draining: Set<number> = new Set();
-  /** The ones of these that will never come back: nothing waits for them. */
+  /** The draining nodes that were declared lost. No operation waits for them. */
   readonly declaredLost: Set<number> = new Set();
-  /** Incarnations of removed nodes: they can't register again. */
+  /** Incarnations of removed nodes. They can't register again. */
   readonly removed: Set<string> = new Set();
   /**
-   * The most nodes that the cluster has had, unless an operator has set another number since. Reports count missing
-   * replicas against it, so that the target doesn't follow the damage. A restore keeps it.
+   * The largest size that the cluster has had, unless an operator has overridden it since. Status reports count missing
+   * replicas against this size, so that losing nodes doesn't lower the target. A restore preserves it.
    */
   expectedNodes = 0;
   readonly topics: Map<string, TopicInfo> = new Map();
-  /** The partitions of all topics by their names. */
+  /** The partitions of all topics, by partition name. */
   readonly partitions: Map<string, PartitionInfo> = new Map();
-  /** How many partitions each node leads. */
+  /** Number of partitions that each node leads. */
   readonly leads: LeaderCounts = new LeaderCounts();
-  /** How many partitions the topics of each owner have. */
+  /** Partition quota usage by topic owner. */
   readonly shares: Shares = new Shares(CLUSTER_PARTITIONS_MAX);
-  /** Deleted topics, the newest last. The value is the number for the first segment of the next topic of that name. */
+  /** Deleted topics, oldest first. The value is the first segment number to use if the topic is re-created. */
   readonly deleted: Map<string, number> = new Map();
-  /** Smallest number for the first segment of any new topic. It covers deleted topics that are no longer remembered. */
+  /** Minimum first segment number of any new topic. It covers the topics that were evicted from `deleted`. */
   firstSegmentMin = 1;
   readonly users: UserTable = new UserTable();
   readonly queues: QueueTable = new QueueTable();
-  /** The settings that were changed for each node, and for all under 0 (broker/node_settings.ts). */
+  /** Dynamic settings by node id. Id 0 holds the cluster-wide defaults. See `broker/node_settings.ts`. */
   readonly nodeSettings: Map<number, SettingValues> = new Map();
   backup: BackupHistory = NEW_BACKUP_HISTORY;
   secret: SecretState = FIRST_SECRET;
-  /** The format of new commands and snapshots. Only commands and snapshots change it. */
+  /** The metadata version of new commands and snapshots. Only commands and snapshots change it. */
   format = 1;
-  /** ⛔ Another object after each command. What was looked up here may be used again while this is the same. */
+  /** ⛔ Replaced by each command. A cached lookup is valid only while this object is unchanged. */
   version: object = {};
   readonly #replicaSets: Map<string, readonly number[]> = new Map();
 
-  /** Applies one command, and adds what it changed to `changes`. */
+  /** Applies a command, and appends its changes to `changes`. */
   apply(command: Command, changes: Change[]): Outcome {
     this.version = {};
     const reason = this.#apply(command, changes);
     return reason === null ? { ok: true } : { ok: false, reason };
   }
 
-  /** Returns why the command is refused, or null. So do the methods that it calls. */
+  /** Returns the rejection reason, or `null` on success. The command handlers below follow the same convention. */
   #apply(command: Command, changes: Change[]): string | null {
     switch (command.kind) {
       case "registerNode":
@@ -192,7 +192,7 @@ export class MetadataState {
 
   #raiseFormat(format: number, changes: Change[]): string | null {
     this.format = format;
-    // Nodes may have more to say about themselves now.
+    // The new version may have additional registration fields, so nodes may need to register again.
     for (const id of this.nodes.keys()) changes.push({ kind: "node", id });
     return null;
   }
@@ -212,8 +212,8 @@ export class MetadataState {
   }
 
   /**
-   * ⛔ A writer never resumes: a restarted node leads nothing that it led before, except segments that no other node
-   * holds.
+   * ⛔ A restarted node doesn't resume leadership of its open segments. The only exception, handled here, is a segment
+   * with no other replica.
    */
   #resumeSoleReplicas(node: NodeInfo, changes: Change[]): void {
     for (const partition of this.partitions.values()) {
@@ -261,8 +261,8 @@ export class MetadataState {
   }
 
   /**
-   * Why the topic, or a new one of that name, can't have so many more partitions; `null`: it can. Topics from before there
-   * were owners are nobody's. They may have all that is free, and the cluster's own topics any number.
+   * Checks the partition quota for adding `count` partitions to a new or existing topic. Returns an error message, or
+   * `null`. Topics without an owner can use all free capacity, and internal topics are exempt.
    */
   shareProblem(
     { name, owner }: Pick<TopicInfo, "name" | "owner">,
@@ -275,13 +275,13 @@ export class MetadataState {
       return this.queues.problemWithPartitions(name, count);
     }
     const used = this.shares.usedBy(owner);
-    const who = owner === "" ? "nobody" : owner;
-    return `${name} can't get ${count} more partitions: the cluster has ${total} of at most ${max}, and ${used} of ` +
-      `them are in topics that ${who} has created. Delete some, or have an administrator set another share: ` +
+    const who = owner === "" ? "no user" : owner;
+    return `cannot add ${count} partitions to ${name}: the cluster has ${total} of at most ${max} partitions, ` +
+      `${used} of them owned by ${who}. Delete unused topics, or have a superuser raise the quota with ` +
       `walrus cli users quota <user> --partitions <n>`;
   }
 
-  /** ⛔ All of them begin with the topic's own number, so none repeats one of a partition that was deleted before. */
+  /** ⛔ Each partition starts at the topic epoch, so it never reuses a segment number of a deleted partition. */
   #openPartitions(
     topic: TopicInfo,
     partitions: CommandOf<"createTopic">["partitions"],
@@ -313,7 +313,7 @@ export class MetadataState {
         firstUnstableOffset: null,
         aborted: NO_ABORTED_TRANSACTIONS,
         compaction: NEVER_COMPACTED,
-        // The factor may have changed since the command was proposed.
+        // The replication factor may have changed since the command was proposed.
         ...nodes.assigned?.length === topic.replicationFactor &&
           { assigned: this.shared(nodes.assigned) },
       };
@@ -322,7 +322,7 @@ export class MetadataState {
     }
   }
 
-  /** Adds a partition to its topic, as its last one. For snapshots, too. */
+  /** Appends a partition to its topic. Also used to load snapshots. */
   addPartition(partition: PartitionInfo): void {
     const { topic } = partition;
     topic.partitions.push(partition);
@@ -365,7 +365,7 @@ export class MetadataState {
     segment.timestampMsMax = command.timestampMsMax;
     if (command.hasProducers) noteProducers(partition, command, segment.baseOffset);
     const isDropped = command.hasQueues && noteQueues(partition, command);
-    // Entries that were hidden may be lost now. What takes their offsets is new.
+    // The seal may have lost messages below `deleteRecordsOffset`. New messages at those offsets must be readable.
     const baseOffset = segment.baseOffset + command.count;
     partition.deleteRecordsOffset = Math.min(partition.deleteRecordsOffset, baseOffset);
     partition.cursor = Math.max(command.cursor, logStartOffsetOf(partition));
@@ -402,11 +402,11 @@ export class MetadataState {
     return null;
   }
 
-  /** Names that are used only once, for a job or a reply, must not be remembered forever. */
+  /** Evicts the oldest deleted topics. Otherwise temporary topics with unique names would accumulate forever. */
   #forgetOldest(): void {
     for (const [name, next] of this.deleted) {
       if (this.deleted.size <= DELETED_NAMES_MAX) return;
-      // ⛔ Otherwise all new topics would begin near the end of their segment numbers.
+      // ⛔ Evicting this entry would make all new topics start near the segment number limit.
       if (next > SEGMENT_NUMBER_MAX / 2) continue;
       this.deleted.delete(name);
       this.firstSegmentMin = Math.max(this.firstSegmentMin, next);
@@ -417,22 +417,22 @@ export class MetadataState {
     const partition = this.partitions.get(command.partition);
     if (!partition) return `partition ${command.partition} doesn't exist`;
     const { firstOffset, firstSegment } = command;
-    // ⛔ The offset counts only in its own segment. The topic may have been re-created since the command was proposed.
+    // ⛔ The offset is valid only within its segment. The topic may have been re-created since the command was proposed.
     const end = firstOffset > 0 ? endOfSegment(partition, firstSegment) : undefined;
     const advancesLogStart = end !== undefined && firstOffset > logStartOffsetOf(partition);
     if (advancesLogStart) partition.deleteRecordsOffset = Math.min(firstOffset, end);
-    // ⛔ A client's trim must not make the leader forget producers: a batch that is sent again would be stored twice. The
-    // leader itself (`firstOffset` 0) has written them into the open segment before.
-    // The same holds for the queues.
+    // ⛔ A client's request must not delete the producer state, or a retried batch would be stored twice. The same applies
+    // to queue state. The leader's own command (`firstOffset` 0) may delete both, because the leader first copies them
+    // to the open segment.
     const { producersSegment, queuesSegment } = partition;
     const known = firstOffset > 0
       ? Math.min(producersSegment ?? Infinity, queuesSegment ?? Infinity)
       : null;
     const wanted = Math.min(firstSegment, known ?? Infinity, openSegmentOf(partition).number);
-    // ⛔ A fold may have joined the segment that stays with earlier ones. Only `trimFolded` deletes a part of a range.
+    // ⛔ The first retained segment may have been folded with earlier ones. Only `trimFolded` deletes part of a range.
     const stays = foldedRangeOf(partition, wanted)?.number ?? wanted;
     let goes = indexFrom(partition, stays);
-    // ⛔ Compaction may have joined the segment that stays with earlier ones, since the command was proposed.
+    // ⛔ Compaction may have merged the first retained segment with earlier ones since the command was proposed.
     const isJoined = partition.segments[goes]!.number > stays &&
       (partition.segments[goes - 1]?.generation ?? 0) > 0;
     if (isJoined) goes--;
@@ -456,14 +456,14 @@ export class MetadataState {
     topic.settings = mergeSettings(topic.settings, { before, wanted });
     const changed = [topic, ...inheritBackupSetting(this, topic)];
     for (const { index, name, segments } of changed.flatMap(({ partitions }) => partitions)) {
-      // Released segments may have to come back now.
+      // Offloaded segments may now need to be rehydrated.
       if (index > 0 && !segments.some(isOffloaded)) continue;
       changes.push({ kind: "partition", partition: name, segment: null });
     }
     return null;
   }
 
-  /** Returns one array for all equal replica sets: thousands of segments share a few. */
+  /** Interns a replica set, so that thousands of segments share a few arrays. */
   shared(replicas: readonly number[]): readonly number[] {
     const key = replicas.join();
     const known = this.#replicaSets.get(key);
@@ -473,21 +473,20 @@ export class MetadataState {
     return replicas;
   }
 
-  /** How many replicas a new segment gets: a cluster may have fewer nodes than a topic wants. */
+  /** Returns the replica count for a new segment. The cluster may have fewer nodes than the replication factor. */
   replicasFor(replicationFactor: number): number {
     return Math.min(replicationFactor, Math.max(1, this.nodes.size - this.draining.size));
   }
 
-  /** The number for the first segment of a new topic. */
+  /** Returns the first segment number for a new topic with this name. */
   firstSegmentOf(topic: string): number {
     return Math.max(this.deleted.get(topic) ?? 1, this.firstSegmentMin);
   }
 
   /**
-   * Whether a log of the segment was trimmed, dropped without entries, replaced by compaction, or deleted with its
-   * partition: nobody needs its records.
-   * A log that is gone stays gone, since numbers are not reused. It is false for segments that don't exist yet.
-   * ⛔ F2. It is false for all numbers in a folded range: only the manifest knows which logs that has.
+   * Whether a log is obsolete: deleted by retention, dropped as empty, replaced by compaction, or deleted with its topic.
+   * Once true, the result stays true, because segment numbers are not reused. False for future segments.
+   * ⛔ F2: false for every number in a folded range, because only the manifest lists the logs of the range.
    */
   isGone(
     { generation = 0, partition: name, segment }: {
@@ -504,7 +503,7 @@ export class MetadataState {
     return isPassed(partition, info, generation);
   }
 
-  /** The number of the partition's very first segment. If the partition doesn't exist: the one that it would get. */
+  /** Returns the partition's topic epoch. If the topic doesn't exist, returns the epoch that a new topic would get. */
   topicEpochOf(partition: string): number {
     const topic = topicOfPartition(partition);
     return this.topics.get(topic)?.topicEpoch ?? this.firstSegmentOf(topic);
@@ -514,7 +513,7 @@ export class MetadataState {
     if (!this.nodes.has(id)) return `node ${id} is not in the cluster`;
     const others = [...this.nodes.keys()].filter((other) => !this.draining.has(other));
     if (others.length === 1 && others[0] === id) {
-      return `node ${id} is the last one: there is nowhere to move its data`;
+      return `node ${id} is the last node, so its data cannot be moved`;
     }
     this.draining.add(id);
     changes.push({ kind: "node", id });
@@ -524,10 +523,12 @@ export class MetadataState {
   #removeNode(id: number, changes: Change[]): string | null {
     const node = this.nodes.get(id);
     if (!node) return null;
-    if (!this.draining.has(id)) return `node ${id} was not drained`;
+    if (!this.draining.has(id)) return `node ${id} has not been drained`;
     for (const partition of this.partitions.values()) {
       const held = partition.segments.find((segment) => segment.replicas.includes(id));
-      if (held) return `node ${id} still holds segment ${held.number} of ${partition.name}`;
+      if (held) {
+        return `node ${id} still has a replica of segment ${held.number} of ${partition.name}`;
+      }
     }
     this.removed.add(node.incarnation);
     this.secret = { ...this.secret, isDue: true };
@@ -553,7 +554,7 @@ export class MetadataState {
     const isHeld = segment.replicas.includes(node);
     if (isHeld === (command.kind === "addReplica")) return null;
     if (command.expectedChanges !== segment.replicaChanges) {
-      return `the replicas of segment ${segment.number} of ${partition} have changed meanwhile`;
+      return `the replicas of segment ${segment.number} of ${partition} were modified concurrently`;
     }
     if (command.kind === "addReplica") {
       if (!this.nodes.has(node)) return `node ${node} is not in the cluster`;
@@ -569,17 +570,17 @@ export class MetadataState {
     return null;
   }
 
-  /** Returns the segment to seal, or why it can't be sealed. */
+  /** Returns the segment to seal, or the reason why it can't be sealed. */
   #unsealed(command: { partition: string; segment: number }): SegmentInfo | string {
     const partition = this.partitions.get(command.partition);
     if (!partition) return `partition ${command.partition} doesn't exist`;
     const segment = segmentOf(partition, command.segment);
     if (!segment) return `${command.partition} has no segment ${command.segment}`;
     if (segment.count === null) return segment;
-    return `segment ${command.segment} of ${command.partition} is sealed already`;
+    return `segment ${command.segment} of ${command.partition} is already sealed`;
   }
 
-  /** `replicas`: from {@link shared}. */
+  /** Creates an open segment. `replicas` must be interned by {@link shared}. */
   #openSegment(
     number: number,
     parts: { baseOffset: number; leader: number; replicas: readonly number[] },
@@ -605,7 +606,7 @@ export class MetadataState {
   }
 }
 
-/** A segment with a table of producers is sealed. Any other one leaves transactions as they are. */
+/** Records the seal of a segment with producer state. Other segments don't affect transaction state. */
 function noteProducers(
   partition: PartitionInfo,
   seal: CommandOf<"sealSegment">,
@@ -622,7 +623,7 @@ function noteProducers(
   }];
 }
 
-/** A segment with the queues is sealed. Returns whether earlier ones are dropped, since they had nothing else. */
+/** Records the seal of a segment with queue state, and drops superseded empty segments. Returns whether it did. */
 function noteQueues(
   partition: PartitionInfo,
   { listsFrom, segment }: CommandOf<"sealSegment">,
@@ -631,18 +632,18 @@ function noteQueues(
   const from = indexFrom(partition, partition.listsFrom ?? partition.queuesSegment ?? segment);
   partition.queuesSegment = segment;
   partition.listsFrom = listsFrom;
-  // ⛔ A segment without entries stays while a list in it may be in use.
+  // ⛔ An empty segment is retained while one of its delay lists may be in use.
   for (let index = indexFrom(partition, listsFrom ?? segment) - 1; index >= from; index--) {
     if (isUnneeded(partition, segments[index]!)) segments.splice(index, 1);
   }
   return segments.length < length;
 }
 
-/** Why the seal doesn't fit the segment's present state. */
+/** Returns the reason why the segment can't be sealed in its current state, or `null`. */
 function sealProblem(segment: SegmentInfo, expectedNodeEpoch: string | null): string | null {
-  if (segment.number >= SEGMENT_NUMBER_MAX) return "has the last segment number";
+  if (segment.number >= SEGMENT_NUMBER_MAX) return "has the maximum segment number";
   if (expectedNodeEpoch === null) {
-    return segment.isSealing ? null : "is open: no recovery has begun to seal it";
+    return segment.isSealing ? null : "is open, and no recovery has started";
   }
   if (segment.isSealing) return "is being sealed by a recovery";
   return segment.leaderNodeEpoch === expectedNodeEpoch
@@ -650,24 +651,24 @@ function sealProblem(segment: SegmentInfo, expectedNodeEpoch: string | null): st
     : `is led by node epoch ${segment.leaderNodeEpoch}`;
 }
 
-/** Why these can't be the first segments of partitions. */
+/** Validates the placement of new partitions. Returns an error message, or `null`. */
 function problemWith(partitions: CommandOf<"createTopic">["partitions"]): string | null {
-  if (partitions.length === 0) return "a topic has at least one partition";
+  if (partitions.length === 0) return "a topic must have at least one partition";
   const isGood = partitions.every(({ leader, replicas }) => replicas.includes(leader));
   return isGood ? null : LEADER_NOT_REPLICA;
 }
 
-/** What is kept of the topic at least. */
+/** Returns the topic's effective retention limits. */
 export function retentionOf({ settings }: Pick<TopicInfo, "settings">): Retention {
-  // ⛔ With `compact` alone, the newest value of a key stays, whatever the retention says.
+  // ⛔ With `cleanup.policy=compact`, the latest value of each key is retained regardless of the retention settings.
   return settings["cleanup.policy"]?.endsWith("delete") === false
     ? KEEP_ALL
     : retentionIn(settings);
 }
 
 /**
- * Whether nobody needs the sealed segment: it has no entries. Each change of a partition's leader leaves such a segment.
- * ⛔ A possible loss is always shown, and the next leader reads the producers and the queues there.
+ * Whether a sealed segment is empty and can be dropped. Leader changes often leave such segments. ⛔ It is retained if it
+ * records possible data loss, or if the next leader must read producer or queue state from it.
  */
 function isUnneeded(partition: PartitionInfo, segment: SegmentInfo): boolean {
   return segment.count === 0 && !segment.mayHaveLost &&

@@ -1,5 +1,5 @@
 /**
- * The topics and partitions of metadata at one Raft index, for a snapshot that is encoded over many turns of the event loop.
+ * A consistent view of the topics and partitions at one Raft index, for a snapshot that is encoded incrementally.
  *
  * @module
  */
@@ -9,12 +9,12 @@ import type { PartitionInfo, TopicInfo } from "./partition_info.ts";
 import { openSegmentOf } from "./segment_lookup.ts";
 import type { MetadataState } from "./state.ts";
 
-/** Copy on write: a partition is copied only if a command is about to change it before it is taken. */
+/** A copy-on-write view. A partition is copied only if a command is about to change it before it has been encoded. */
 export class StateCapture {
-  /** Copies. Their partitions are the state's own: read them with {@link take}. */
+  /** Shallow copies of the topics. Their partitions are shared with the state, so read them with {@link take}. */
   readonly topics: readonly TopicInfo[];
   readonly #state: MetadataState;
-  /** The partitions that are neither taken nor copied. */
+  /** The partitions that have been neither encoded nor copied. */
   readonly #shared: Set<PartitionInfo>;
   readonly #copies: Map<PartitionInfo, PartitionInfo> = new Map();
 
@@ -27,7 +27,7 @@ export class StateCapture {
     );
   }
 
-  /** Returns the partition as it was. The result is valid until the next command. */
+  /** Returns the partition as of the capture. The result is valid until the next command. */
   take(partition: PartitionInfo): PartitionInfo {
     const copy = this.#copies.get(partition);
     this.#copies.delete(partition);
@@ -35,7 +35,7 @@ export class StateCapture {
     return copy ?? partition;
   }
 
-  /** ⛔ Call it before each command. Otherwise the snapshot would have parts of two states. */
+  /** ⛔ Must be called before each command is applied. Otherwise the snapshot would be inconsistent. */
   onCommand(command: Command): void {
     for (const partition of this.#changedBy(command)) {
       if (partition === undefined || !this.#shared.delete(partition)) continue;
@@ -44,7 +44,7 @@ export class StateCapture {
     }
   }
 
-  /** The partitions that the command may change. For a kind that isn't known here, that is all of them. */
+  /** Returns the partitions that the command may change. Defaults to all partitions. */
   #changedBy(command: Command): Iterable<PartitionInfo | undefined> {
     const { partitions, topics } = this.#state;
     if ("partition" in command) return [partitions.get(command.partition)];

@@ -449,7 +449,7 @@ Deno.test("MetadataState.apply() trims whole sealed segments, and moves cursors 
   }
   assert.throws(
     () => segmentAt(partition, 9),
-    /offset 9 of logs was trimmed: its first offset is 10/,
+    /offset 9 of logs is below the log start offset 10/,
   );
   assert.equal(segmentAt(partition, 10).number, 3);
   assert.ok(state.isGone({ partition: "logs", segment: 2 }));

@@ -1,14 +1,14 @@
 /**
- * What metadata knows of the bucket: which sealed segments it has, and which of them have left the disks. Pure.
+ * The metadata of tiered storage: which sealed segments are uploaded, and which are offloaded. No I/O.
  *
- * | `stored` | `replicas` | the segment is |
- * | -------- | ---------- | -------------- |
- * | `null` | some | only on disks |
- * | an id | some | on disks, and in that cluster's folder of the bucket |
- * | `null` | none | a *hole*: the backup from which the cluster was restored lacked it |
- * | an id | none | *released*: only in the bucket |
+ * | `stored` | `replicas` | state of the segment |
+ * | -------- | ---------- | -------------------- |
+ * | `null` | non-empty | local only |
+ * | a prefix | non-empty | local, and *uploaded* under that prefix |
+ * | `null` | empty | a *hole*: it was missing from the backup that the cluster was restored from |
+ * | a prefix | empty | *offloaded*: only in the bucket |
  *
- * The id names the cluster's own folder. After a restore or a move it names the old one, until the object is copied.
+ * The prefix is normally the cluster's own. After a restore or a move, it is the old prefix until the object is copied.
  *
  * @module
  */
@@ -22,34 +22,34 @@ import { foldedRangeOf, segmentOf } from "./segment_lookup.ts";
 import type { MetadataState } from "./state.ts";
 import { TOPIC_SETTINGS } from "./topic_settings.ts";
 
-/** Whether the topic goes to the bucket, if the cluster has one: `remote.storage.enable`. */
+/** Whether the topic is uploaded if the cluster has a bucket (`remote.storage.enable`). */
 export function isBackedUp({ settings }: Pick<TopicInfo, "settings">): boolean {
   return valueOf(TOPIC_SETTINGS.remoteStorageEnable, settings);
 }
 
-/** Whether only the bucket has the segment. */
+/** Whether the segment exists only in the bucket. */
 export function isOffloaded(
   { replicas, stored }: Pick<SegmentInfo, "replicas" | "stored">,
 ): boolean {
   return replicas.length === 0 && stored !== null;
 }
 
-/** Whether the segment is nowhere. */
+/** Whether the segment exists neither on a node nor in the bucket. */
 export function isHole({ replicas, stored }: Pick<SegmentInfo, "replicas" | "stored">): boolean {
   return replicas.length === 0 && stored === null;
 }
 
 /**
- * Whether the segment may lack acknowledged entries that nobody has chosen to give up. Whoever restores a cluster knows that it
- * ends at a moment. An alert for each of its partitions would last for days, and hide a real loss.
+ * Whether to report possible data loss for the segment. Truncation at a restore point is expected, so it is excluded.
+ * An alert for every restored partition would fire for days and mask real data loss.
  */
 export function isLossy(segment: SegmentInfo): boolean {
   return segment.mayHaveLost && (!segment.isTruncatedByRestore || isHole(segment));
 }
 
-/** What the disks keep at least of a topic; `null`: all that the topic has, so released segments come back. */
+/** Returns the topic's local retention. `null` means that all data is kept locally, so segments are rehydrated. */
 export function localRetentionOf(topic: Pick<TopicInfo, "name" | "settings">): Retention | null {
-  // Kafka's clients write −2 for the topic's own retention, and −1 for none.
+  // In Kafka, −2 selects the topic's overall retention, and −1 means unlimited.
   const limitOf = (value: number) => value >= 0 ? value : null;
   const bytes = limitOf(valueOf(TOPIC_SETTINGS.localRetentionBytes, topic.settings));
   const ms = limitOf(valueOf(TOPIC_SETTINGS.localRetentionMs, topic.settings));
@@ -58,8 +58,8 @@ export function localRetentionOf(topic: Pick<TopicInfo, "name" | "settings">): R
 }
 
 /**
- * ⛔ Whether a sealed segment stays on the disks in any case: appends never need the bucket. The next leader reads the
- * producers, the open transactions and the queues there. Once this is false for a segment, it stays false.
+ * ⛔ Whether a sealed segment must stay on local disks, so that appends never depend on the bucket. A new leader reads
+ * producer state, open transactions and queue state from pinned segments. Once false, the result stays false.
  */
 export function isPinned(partition: PartitionInfo, segment: SegmentInfo): boolean {
   const { producersSegment, queuesSegment, firstUnstableOffset } = partition;
@@ -67,31 +67,31 @@ export function isPinned(partition: PartitionInfo, segment: SegmentInfo): boolea
     segment.baseOffset + segment.count! > (firstUnstableOffset ?? Infinity);
 }
 
-/** The offset from which on the disks have all entries of the partition, unless these were trimmed. */
+/** Returns the end offset of the last offloaded segment, or 0. All later messages are stored locally. */
 export function offloadedEndOf({ segments }: PartitionInfo): number {
   const last = segments.findLast(isOffloaded);
   return last === undefined ? 0 : last.baseOffset + last.count!;
 }
 
-/** The offset after the last segment that the bucket has; 0: it has none. */
+/** Returns the end offset of the last uploaded segment, or 0. */
 export function storedEndOf({ segments }: PartitionInfo): number {
   const last = segments.findLast(({ stored }) => stored !== null);
   return last === undefined ? 0 : last.baseOffset + last.count!;
 }
 
-/** Applies a command to all logs that it names. Returns why it is refused; `null`: it isn't. */
+/** Applies a command to each log that it lists. Returns the rejection reason, or `null` on success. */
 export function applyStored(
   state: MetadataState,
   command: CommandOf<"storeSegments" | "offloadSegments">,
   changes: Change[],
 ): string | null {
-  // ⛔ The operator deletes the old folder when no segment needs it. A late command must not name it again.
+  // ⛔ The operator deletes the old prefix once it is unreferenced. A delayed command must not reference it again.
   if (command.folder?.endsWith(state.backup.suffix) === false) {
-    return "the backup has moved to a new folder";
+    return "the backup has moved to a new prefix";
   }
   for (const { partition: name, segment: number, ...log } of command.segments) {
     const partition = state.partitions.get(name);
-    // A folded range moves to another folder as a whole, by the digest of its manifest.
+    // A folded range moves to another prefix as a unit, identified by the digest of its manifest.
     const segment = partition && (segmentOf(partition, number) ?? foldedRangeOf(partition, number));
     if (!segment || !applyToLog(command, { ...log, partition, segment })) continue;
     changes.push({ kind: "partition", partition: name, segment: number });
@@ -99,7 +99,7 @@ export function applyStored(
   return null;
 }
 
-/** Returns whether the command has changed anything. */
+/** Returns whether the segment changed. */
 function applyToLog(
   command: CommandOf<"storeSegments" | "offloadSegments">,
   log: {
@@ -110,7 +110,7 @@ function applyToLog(
   },
 ): boolean {
   const { generation, partition, segment, sha256 } = log;
-  // ⛔ The object of another generation has other records, and perhaps fewer offsets.
+  // ⛔ The object of another generation contains different records, and may cover fewer offsets.
   if (segment.generation !== generation || segment.count === null) return false;
   if (command.kind === "storeSegments") return store(segment, { folder: command.folder, sha256 });
   return segment.sha256 === sha256 && release(partition, segment, command.folder);
@@ -120,9 +120,9 @@ function store(
   segment: SegmentInfo,
   { folder, sha256 }: Record<"folder" | "sha256", string | null>,
 ): boolean {
-  // Without replicas there is nothing to upload again. The object may come back, from an older version or an archive.
+  // An offloaded segment can't be uploaded again. Keep the reference, as the object may be recovered from an archive.
   if (segment.stored === folder || (folder === null && isOffloaded(segment))) return false;
-  // ⛔ No object counts without a digest, and a copy in another folder has the same one.
+  // ⛔ An object must have a digest, and a copy under another prefix must have the same digest.
   const isOther = sha256 === null || (segment.stored !== null && sha256 !== segment.sha256);
   if (folder !== null && isOther) return false;
   segment.stored = folder;
@@ -131,11 +131,11 @@ function store(
 }
 
 function release(partition: PartitionInfo, segment: SegmentInfo, folder: string): boolean {
-  // ⛔ Since the proposer looked, the sweep may have missed the object, or a user may have ended the local retention.
+  // ⛔ Since the proposal, a sweep may have found the object missing, or a user may have removed the local retention.
   if (segment.stored !== folder || localRetentionOf(partition.topic) === null) return false;
   if (isOffloaded(segment) || isPinned(partition, segment)) return false;
   segment.replicas = NO_REPLICAS;
-  // ⛔ A repair that is under way must not register its copy, or drop one: it relies on replicas that go now.
+  // ⛔ A repair in progress must not add or drop a replica, because it relies on the replicas that are being deleted.
   segment.replicaChanges++;
   return true;
 }

@@ -1,9 +1,9 @@
 /**
- * Topic ids: a UUID for each topic. A re-created topic gets another one.
+ * Topic ids. Each topic has a UUID, and a re-created topic gets a new one.
  *
- * An id is the UUID (version 5) of `<number of its first segment>/<name>` in the namespace of the cluster's UUID.
- * Segment numbers are never reused for a name, so ids aren't either. Ids are not stored: topics of old data directories
- * have one, too, and nodes of all versions agree on it.
+ * The id is the version 5 UUID of `<topic epoch>/<name>`, with the cluster id as the namespace. Topic epochs are never
+ * reused for a name, so ids are unique. Ids are derived rather than stored, so all nodes and versions agree on them,
+ * including for topics in old data directories.
  *
  * @module
  */
@@ -30,7 +30,7 @@ export class TopicIds {
   }
 }
 
-/** The UUID of a name within a namespace, which is a UUID, too: version 5 of RFC 9562. Both in lower case. */
+/** Returns the name-based UUID (RFC 9562, version 5). The namespace and the result are lowercase UUIDs. */
 function nameUuid(namespace: string, name: string): string {
   const hash = createHash("sha1").update(new ByteWriter().uuid(namespace).view).update(name)
     .digest();

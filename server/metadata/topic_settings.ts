@@ -1,9 +1,9 @@
 /**
- * The settings of topics. The table is here because the state machine itself reads retention, compaction and tiered
- * storage settings. `broker/topic_settings.ts` has the rules for changing them.
+ * Topic settings. They are defined here because the state machine reads the retention, compaction and tiered storage
+ * settings. `broker/topic_settings.ts` validates changes.
  *
- * Some of Kafka's settings have no effect here. They are accepted and reported as given: MirrorMaker copies all settings
- * of a topic, and other tools compare them.
+ * Some Kafka settings have no effect. They are still accepted and returned unchanged, because MirrorMaker copies all
+ * settings of a topic and other tools compare them.
  *
  * @module
  */
@@ -27,9 +27,9 @@ import {
 } from "../common/mod.ts";
 import type { Retention } from "./command.ts";
 
-/** Minimum `segment.bytes`. Each segment costs metadata, and a rollover. */
+/** Minimum `segment.bytes`. Each segment costs a metadata entry and a rollover. */
 export const SEGMENT_BYTES_MIN = 1024 * 1024;
-/** Default segment size of a compacted topic. The open segment is never compacted, and each reader of a table reads it. */
+/** Default segment size of a compacted topic. Small, because key lookups scan the uncompacted open segment. */
 const COMPACTED_SEGMENT_BYTES = 32 * 1024 * 1024;
 const HOUR_MS = 3_600_000;
 
@@ -39,7 +39,7 @@ const COMPRESSION_LEVEL = integer(-999_999, 999_999);
 const RATIO: SettingType<number> = {
   name: "double",
   validValues: "a number from 0 to 1",
-  // Java writes small numbers with an exponent.
+  // Java formats small numbers in scientific notation.
   isValid: (text) => /^(\d(\.\d{0,20})?|\.\d{1,20})([eE][-+]?\d{1,2})?$/.test(text) && +text <= 1,
   decode: Number,
   encode: String,
@@ -47,7 +47,7 @@ const RATIO: SettingType<number> = {
 
 const sortedList = (text: string) => [...new Set(text.split(/\s*,\s*/))].sort().join();
 const CLEANUP_POLICY: SettingType<string> = {
-  // An empty list keeps everything (KIP-1161).
+  // An empty list means infinite retention (KIP-1161).
   ...stringType(
     "delete, compact, both, or an empty list",
     (text) => /^(|compact|delete|compact,delete)$/.test(sortedList(text)),
@@ -89,27 +89,28 @@ export const TOPIC_SETTINGS = defineSettings("topic", {
   minInSyncReplicas: {
     name: "min.insync.replicas",
     type: integer(1, 9),
-    description: "Replicas that must have a message before it is acknowledged. Always a majority.",
+    description:
+      "Number of replicas that must store a message before it is acknowledged. Always a majority.",
   },
   retentionMs: {
     name: "retention.ms",
     type: retentionLimit(milliseconds(-1)),
     default: -1,
-    description: "Minimum time to retain a message. -1: no time limit.",
+    description: "Minimum time to retain a message, or -1 for no time limit.",
     nodeDefault: "log.retention.ms",
   },
   retentionBytes: {
     name: "retention.bytes",
     type: retentionLimit(byteCount(-1)),
     default: -1,
-    description: "Minimum number of bytes to retain in each partition. -1: no size limit.",
+    description: "Minimum number of bytes to retain in each partition, or -1 for no size limit.",
     nodeDefault: "log.retention.bytes",
   },
   retentionEntries: {
     name: "retention.entries",
     type: retentionLimit(integer(-1)),
     default: -1,
-    description: "Minimum number of messages to retain in each partition. -1: no such limit.",
+    description: "Minimum number of messages to retain in each partition, or -1 for no limit.",
   },
   remoteStorageEnable: {
     name: "remote.storage.enable",
@@ -121,13 +122,14 @@ export const TOPIC_SETTINGS = defineSettings("topic", {
     name: "local.retention.ms",
     type: milliseconds(-2, Infinity),
     default: -2,
-    description: "Time to keep uploaded segments on local disks. -2 or -1: no limit.",
+    description: "Time to retain uploaded segments on local disks, or -2 or -1 for no limit.",
   },
   localRetentionBytes: {
     name: "local.retention.bytes",
     type: byteCount(-2, Infinity),
     default: -2,
-    description: "Bytes of each uploaded partition to keep on local disks. -2 or -1: no limit.",
+    description:
+      "Bytes of uploaded segments to retain locally per partition, or -2 or -1 for no limit.",
   },
   segmentBytes: {
     name: "segment.bytes",
@@ -139,7 +141,7 @@ export const TOPIC_SETTINGS = defineSettings("topic", {
     name: "segment.ms",
     type: DURATION,
     default: 7 * 24 * HOUR_MS,
-    description: "Age of its first message at which a segment is sealed.",
+    description: "Time after its first message at which a segment is sealed.",
     nodeDefault: "log.roll.ms",
   },
   maxMessageBytes: {
@@ -152,7 +154,7 @@ export const TOPIC_SETTINGS = defineSettings("topic", {
     name: "message.timestamp.type",
     type: choice("CreateTime", "LogAppendTime"),
     default: "CreateTime",
-    description: "Whether a message keeps its producer's timestamp, or gets the leader's.",
+    description: "Whether a message's timestamp is its creation time or the log append time.",
     nodeDefault: "log.message.timestamp.type",
   },
   timestampAfterMsMax: {
@@ -194,17 +196,17 @@ export const TOPIC_SETTINGS = defineSettings("topic", {
     name: "max.compaction.lag.ms",
     type: DURATION,
     default: Infinity,
-    description: "Age of an uncompacted message at which compaction ignores the dirty ratio.",
+    description: "Maximum time before a message is compacted, regardless of the dirty ratio.",
     nodeDefault: "log.cleaner.max.compaction.lag.ms",
   },
   dirtyRatioMin: {
     name: "min.cleanable.dirty.ratio",
     type: RATIO,
     default: 0.5,
-    description: "Share of uncompacted bytes in a partition at which compaction starts.",
+    description: "Fraction of uncompacted bytes in a partition at which compaction starts.",
     nodeDefault: "log.cleaner.min.cleanable.ratio",
   },
-  // ⛔ Without it, whoever has a queue could write to any dead-letter topic.
+  // ⛔ Without this opt-in, the owner of any queue could write to any dead-letter topic.
   acceptsDeadLetters: {
     name: "errors.deadletterqueue.group.enable",
     type: BOOLEAN,
@@ -215,7 +217,7 @@ export const TOPIC_SETTINGS = defineSettings("topic", {
     name: "auto.create.queues.enable",
     type: BOOLEAN,
     default: true,
-    description: "Whether a worker's first request creates its queue.",
+    description: "Whether a queue is created automatically on a worker's first request.",
   },
   compressionType: ignored(
     "compression.type",
@@ -227,7 +229,7 @@ export const TOPIC_SETTINGS = defineSettings("topic", {
   zstdLevel: ignored("compression.zstd.level", COMPRESSION_LEVEL, 3),
   uncleanElection: ignored("unclean.leader.election.enable", {
     ...BOOLEAN,
-    validValues: "false: a replica that may lack acknowledged messages is never elected",
+    validValues: "false (unclean leader election is not supported)",
     isValid: (text) => text === "false",
   }, false),
   flushMessages: ignored("flush.messages", integer(1, Infinity), 1),
@@ -241,17 +243,17 @@ export const TOPIC_SETTINGS = defineSettings("topic", {
 
 type Topic = { readonly settings: SettingValues };
 
-/** Whether the topic keeps the latest message of each key. Its policy is `compact`, or `compact,delete`. */
+/** Whether the topic's cleanup policy is `compact` or `compact,delete`. */
 export function isCompacted({ settings }: Topic): boolean {
   return valueOf(TOPIC_SETTINGS.cleanupPolicy, settings).startsWith("compact");
 }
 
-/** Whether messages get the time at which their leader appends them, in place of their producer's. */
+/** Whether the topic uses `LogAppendTime`, so that the leader overwrites the producer's timestamps. */
 export function hasAppendTime(settings: SettingValues): boolean {
   return valueOf(TOPIC_SETTINGS.timestampType, settings) === "LogAppendTime";
 }
 
-/** Returns the retention limits, whatever the cleanup policy is. */
+/** Returns the configured retention limits, regardless of the cleanup policy. */
 export function retentionIn(settings: SettingValues): Retention {
   return {
     bytes: explicitValueOf(TOPIC_SETTINGS.retentionBytes, settings),
@@ -260,7 +262,7 @@ export function retentionIn(settings: SettingValues): Retention {
   };
 }
 
-/** Returns the size at which a segment of the topic is sealed. `nodeBytes`: the node's `max.segment.bytes`. */
+/** Returns the size at which the topic's segments are sealed. `nodeBytes` is the node's `max.segment.bytes`. */
 export function segmentBytesOf(topic: Topic, nodeBytes: number): number {
   return explicitValueOf(TOPIC_SETTINGS.segmentBytes, topic.settings) ??
     (isCompacted(topic) ? Math.min(nodeBytes, COMPACTED_SEGMENT_BYTES) : nodeBytes);

@@ -1,7 +1,7 @@
 /**
- * Users and their rights, as metadata keeps them: the commands, and what they do.
+ * Users and ACLs in metadata, and the commands that change them.
  *
- * Rights belong to names. So they can be granted before a user exists, and to {@link ANONYMOUS}, which never logs in.
+ * ACLs are keyed by principal name. They can therefore be granted before a user exists, and to {@link ANONYMOUS}.
  *
  * @module
  */
@@ -19,37 +19,37 @@ import type { Change } from "./outcome.ts";
 
 export { ANONYMOUS, OPERATIONS, RESOURCES } from "../common/mod.ts";
 
-/** The most users of a cluster. */
+/** Maximum number of users in a cluster. */
 export const USERS_MAX = 10_000;
-/** The most rights of all users together. */
+/** Maximum number of ACLs in a cluster. */
 export const ACLS_MAX = 100_000;
-/** Characters in the name of a resource. As long as the longest topic's. */
+/** Maximum length of a resource name, in characters. It covers the longest topic name. */
 const RESOURCE_CHARS_MAX = 255;
 
-/** One user. */
+/** A user account. */
 export interface UserInfo {
   readonly name: string;
-  /** At most one for each mechanism. Without any, nobody can log in. */
+  /** At most one per mechanism. A user without credentials can't authenticate. */
   readonly credentials: readonly ScramCredential[];
   readonly quota: Quota;
-  /** Changes with the credentials. No two users ever have the same, so a login with an old password is recognized. */
+  /** Changes with the credentials and is never reused, so a session that used an old password can be detected. */
   readonly version: number;
 }
 
-/** The commands about users. */
+/** The commands that {@link UserTable} applies. */
 export type UserCommand = CommandOf<"putUser" | "removeUser" | "alterAcls">;
 
-/** All users and rights, a part of metadata. */
+/** Owns the cluster's users and ACLs. Part of `MetadataState`. */
 export class UserTable {
   readonly byName: Map<string, UserInfo> = new Map();
-  /** By the user's name. Names without rights are missing. */
+  /** ACLs by principal name. Principals without ACLs have no entry. */
   readonly rights: Map<string, readonly AclBinding[]> = new Map();
-  /** The last {@link UserInfo.version}. */
+  /** The most recently assigned {@link UserInfo.version}. */
   lastVersion = 0;
-  /** Known to the nodes only. All of them invent the same salt for a user that doesn't exist. */
+  /** Private to the nodes. They derive a consistent fake salt from it for unknown users. */
   secret: Uint8Array = new Uint8Array(0);
 
-  /** Number of rights of all users. */
+  /** Total number of ACLs. */
   get aclCount(): number {
     return this.rights.values().reduce((sum, { length }) => sum + length, 0);
   }
@@ -70,12 +70,12 @@ export class UserTable {
     const known = this.byName.get(name);
     if (expectedVersion !== null && expectedVersion !== (known?.version ?? 0)) {
       return expectedVersion === 0
-        ? `user ${name} exists already`
-        : `user ${name} has changed meanwhile: try again`;
+        ? `user ${name} already exists`
+        : `user ${name} was modified concurrently: retry`;
     }
-    if (!isUserName(name)) return `${USER_NAME_RULE}, and isn't "${ANONYMOUS}"`;
+    if (!isUserName(name)) return `${USER_NAME_RULE}, and must not be "${ANONYMOUS}"`;
     if (known === undefined && this.byName.size >= USERS_MAX) {
-      return `there are ${USERS_MAX} users already, which is the limit`;
+      return `the limit of ${USERS_MAX} users is reached: remove unused users`;
     }
     if (this.secret.length === 0) this.secret = secret;
     const isNew = known === undefined || credentials !== null;
@@ -89,10 +89,10 @@ export class UserTable {
   }
 
   #remove(name: string): string | null {
-    if (!this.byName.has(name)) return `there is no user ${name}`;
+    if (!this.byName.has(name)) return `user ${name} does not exist`;
     if (this.byName.size === 1) {
-      return `${name} is the last user, and without users everybody has access: ` +
-        `to allow that, grant rights to ${ANONYMOUS}`;
+      return `${name} is the last user, and removing it would disable authentication: ` +
+        `to allow anonymous access, grant ACLs to ${ANONYMOUS}`;
     }
     this.byName.delete(name);
     this.rights.delete(name);
@@ -102,7 +102,7 @@ export class UserTable {
   #change({ add, remove, user }: CommandOf<"alterAcls">): string | null {
     if (user !== ANONYMOUS && !isUserName(user)) return USER_NAME_RULE;
     if (!add.every(isPossible)) {
-      return `a right is for a name of at most ${RESOURCE_CHARS_MAX} characters`;
+      return `invalid ACL resource name: expected 1 to ${RESOURCE_CHARS_MAX} characters, or none for the cluster`;
     }
     const before = this.rights.get(user) ?? [];
     const rights = new Map(before.map((right) => [keyOf(right), right]));
@@ -110,7 +110,7 @@ export class UserTable {
     for (const right of add) rights.set(keyOf(right), right);
     const count = this.aclCount + rights.size - before.length;
     if (count > ACLS_MAX && rights.size > before.length) {
-      return `the limit is ${ACLS_MAX} rights: use prefixes, such as logs*`;
+      return `the limit of ${ACLS_MAX} ACLs is reached: use prefixed ACLs, such as logs*`;
     }
     if (rights.size > 0) this.rights.set(user, [...rights.values()]);
     else this.rights.delete(user);

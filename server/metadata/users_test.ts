@@ -93,7 +93,7 @@ Deno.test("MetadataState refuses to remove the last user, a changed one, and imp
   assert.deepEqual(refused.map((reason) => reason.split(" ").slice(0, 4).join(" ")), [
     "user alice exists already",
     "user alice has changed",
-    "a user's name is",
+    "a user name must",
     "there is no user",
     "alice is the last",
     "a right is for",

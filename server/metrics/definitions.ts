@@ -1,16 +1,16 @@
 /**
- * How a part declares metrics and limits.
+ * Types and helpers with which a component declares its metrics and limits.
  *
  * Names follow Prometheus' conventions: base units (`_seconds`, `_bytes`), `_total` for counters,
- * `_timestamp_seconds` for dates. Counters begin at the node's start. Where possible only one node reports a topic,
- * group or queue, so that sums over all nodes are right.
+ * `_timestamp_seconds` for timestamps. Counters reset when the node starts. Where possible, only one node reports a
+ * given topic, group or queue, so that sums over all nodes are correct.
  *
- * ⛔ The name of a topic, group or queue goes only into the label `topic`, `group` or `queue`. ACLs filter by these.
+ * ⛔ Put the name of a topic, group or queue only in the label `topic`, `group` or `queue`. ACLs filter by these labels.
  *
  * @module
  */
 
-/** A value for one row. A boolean is 0 or 1. With `null`, the row has no sample. */
+/** Reads a metric's value from one row. A boolean becomes 0 or 1, and `null` omits the sample. */
 type Read<Row> = (row: Row) => number | boolean | null;
 
 /** One metric, without its name. */
@@ -20,11 +20,11 @@ export interface Metric<Row> {
   read(row: Row): ReturnType<Read<Row>>;
 }
 
-/** Metrics with the same labels. Each row gives one sample of each metric. */
+/** Metrics that share their labels. Each row yields one sample of each metric. */
 export interface MetricGroup<Row extends object = object> {
-  /** Called once for each scrape. It must bound the number of rows, and the time that it waits. */
+  /** Called once per scrape. It must bound both the number of rows and its latency. */
   rows(): readonly Row[] | Promise<readonly Row[]>;
-  /** The properties of a row that are labels. */
+  /** The row properties that become labels. */
   readonly labels?: readonly string[];
   readonly metrics: Readonly<Record<string, Metric<Row>>>;
 }
@@ -36,30 +36,30 @@ export interface ResourceLabels {
   readonly queue?: string;
 }
 
-/** The use of a limit, in its own unit. */
+/** The current usage of a limit, in the limit's unit. */
 export interface LimitUse {
   readonly used: number;
-  /** For a limit of each partition, group or queue: the one that is nearest to it. */
+  /** For a limit per partition, group or queue: the resource with the highest usage. */
   readonly by?: ResourceLabels | undefined;
 }
 
-/** A limit that a growing cluster can reach. A test requires its row in spec/SIZING.md. */
+/** A limit that a growing cluster can reach. A test checks that each limit is documented. */
 export interface Limit {
-  /** The label `limit` of its metrics. */
+  /** The value of the label `limit` in `walrus_limit_used` and `walrus_limit_max`. */
   readonly limit: string;
-  /** Completes "the limit on …". */
+  /** A noun phrase that completes "the limit on …". */
   readonly what: string;
-  /** What happens at the limit, and what to do. */
+  /** The consequence of reaching the limit, and the remedy. */
   readonly advice: string;
   readonly max: number;
-  /** All nodes report the same use, so `check` names it once. */
+  /** Whether all nodes report the same usage. `check` then lists the limit once. */
   readonly isClusterWide?: boolean;
-  /** A `note`, the default, doesn't fail `check`. It is for limits that refuse only additional load. */
+  /** A `note`, the default, doesn't fail `check`. Use it for limits that reject only additional load. */
   readonly severity?: "note" | "warning";
   readonly use: () => LimitUse | Promise<LimitUse>;
 }
 
-/** The type of a part's field `metrics`. */
+/** The type of a component's `metrics` field. */
 export type Metrics = readonly (MetricGroup | Limit)[];
 
 /** A value that only increases. Its name ends with `_total`. */
@@ -89,7 +89,7 @@ export function defineMetrics(metrics: MetricGroup["metrics"]): MetricGroup {
   return { rows: () => [{}], metrics };
 }
 
-/** Declares metrics that have labels, that share a computation, or that exist only at times (no rows). */
+/** Declares metrics that have labels, share a computation, or are sometimes absent (no rows). */
 export function defineRowMetrics<Row extends object>(
   source: Pick<MetricGroup<Row>, "rows"> & { readonly labels?: readonly (keyof Row & string)[] },
   metrics: MetricGroup<NoInfer<Row>>["metrics"],
@@ -108,7 +108,7 @@ export function defineLatency(
   });
 }
 
-/** Returns the highest of the uses. */
+/** Returns the entry with the highest usage. */
 export function highestUse(uses: Iterable<LimitUse>): LimitUse {
   let highest: LimitUse = { used: 0 };
   for (const use of uses) if (use.used > highest.used) highest = use;

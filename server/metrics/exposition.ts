@@ -1,6 +1,6 @@
 /**
- * Formats the metrics of a scrape, as Prometheus' text or as JSON. With 10,000 partitions there are 80,000 samples, so
- * both yield to the scheduler. A metric without samples is left out.
+ * Formats a scrape in the Prometheus text format or as JSON. A node with 10,000 partitions has 80,000 samples, so
+ * formatting yields to the scheduler. Metrics without samples are omitted.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import type { Scheduler } from "../../world/mod.ts";
 import type { Metric } from "./definitions.ts";
 import type { MetricTable } from "./registry.ts";
 
-/** How one format writes a metric. `labels`: names, and values as JSON strings. */
+/** An output format. `labels` are pairs of a name and a JSON-encoded value. */
 export interface MetricFormat {
   readonly contentType: string;
   sample(name: string, labels: readonly (readonly [string, string])[], value: number): string;
@@ -27,7 +27,7 @@ export const PROMETHEUS_FORMAT: MetricFormat = {
   document: (metrics) => metrics.join(""),
 };
 
-/** An object by metric name. A value is a number, or for a metric with labels a list: `[{"node":"2","value":1}]`. */
+/** An object keyed by metric name. A value is a number, or a list if there are labels: `[{"node":"2","value":1}]`. */
 export const JSON_FORMAT: MetricFormat = {
   contentType: "application/json",
   sample: (_name, labels, value) =>
@@ -38,7 +38,7 @@ export const JSON_FORMAT: MetricFormat = {
   document: (metrics) => `{${metrics}}`,
 };
 
-/** Formats the tables, in several turns if that takes long. */
+/** Formats the tables, yielding to the event loop as needed. */
 export async function formatMetrics(
   tables: readonly MetricTable[],
   { format, turns }: { format: MetricFormat; turns: Pick<Scheduler, "isTimeUp" | "next"> },

@@ -43,7 +43,7 @@ Deno.test("formatMetrics() writes each metric that has samples, as text and as J
   });
 });
 
-Deno.test("formatMetrics() yields between samples when its time is up", async () => {
+Deno.test("formatMetrics() yields between samples when its time slice is used up", async () => {
   let yields = 0;
   const turns: Pick<Scheduler, "isTimeUp" | "next"> = {
     isTimeUp: true,
@@ -54,7 +54,7 @@ Deno.test("formatMetrics() yields between samples when its time is up", async ()
   assert.ok(yields >= 100, `${yields}`);
 });
 
-Deno.test("MetricRegistry describes metrics without samples, and refuses a name twice", () => {
+Deno.test("MetricRegistry describes metrics without samples, and rejects a duplicate name", () => {
   const registry = registryOf([]);
   assert.deepEqual(
     registry.describe().find(({ name }) => name === "up"),

@@ -1,5 +1,5 @@
 /**
- * The metrics of `raft/`, which is a library and knows no registry.
+ * The metrics of `raft/`. They are declared here because that library doesn't depend on the registry.
  *
  * @module
  */

@@ -18,26 +18,26 @@ import {
 /** A group of metrics with the rows of one scrape. */
 export type MetricTable = Omit<MetricGroup, "rows"> & { readonly rows: readonly object[] };
 
-/** A limit with its present use. */
+/** A limit with its current usage. */
 export type LimitReport = Omit<Limit, "use"> & LimitUse;
 
-/** A metric in the reference. */
+/** The entry of a metric in the generated reference. */
 export interface MetricDescription extends Pick<Metric<never>, "help" | "type"> {
   readonly name: string;
   readonly labels: readonly string[];
 }
 
-/** Owns the declarations of all parts of a node. The node creates it, and the broker reads it. */
+/** Owns the metric and limit declarations of all components. The node creates it, and the broker reads it. */
 export class MetricRegistry {
   readonly #limits: Limit[] = [];
   readonly #groups: MetricGroup[] = [
     defineRowMetrics({ rows: () => this.limits(), labels: ["limit"] }, {
-      walrus_limit_used: gauge("Use of a limit, in the limit's own unit.", ({ used }) => used),
-      walrus_limit_max: gauge("Size of a limit, in its own unit.", ({ max }) => max),
+      walrus_limit_used: gauge("Current usage of a limit, in its unit.", ({ used }) => used),
+      walrus_limit_max: gauge("Maximum of a limit, in its unit.", ({ max }) => max),
     }),
   ];
 
-  /** Adds the metrics and limits of parts. `undefined` stands for a part that this node doesn't have. */
+  /** Registers the metrics and limits of components. Skips `undefined`, which stands for a disabled component. */
   register(...parts: readonly ({ readonly metrics: Metrics } | undefined)[]): void {
     for (const entry of parts.flatMap((part) => part?.metrics ?? [])) {
       if ("limit" in entry) this.#limits.push(entry);
@@ -47,7 +47,7 @@ export class MetricRegistry {
     assert(new Set(names).size === names.length, "each metric is declared once");
   }
 
-  /** Describes all metrics, sorted by name. It includes those that have no sample now. */
+  /** Describes all metrics, sorted by name, including those without samples. */
   describe(): MetricDescription[] {
     return this.#groups.flatMap(({ labels = [], metrics }) =>
       Object.entries(metrics).map(([name, { help, type }]) => ({ name, type, labels, help }))
@@ -59,7 +59,7 @@ export class MetricRegistry {
     return Promise.all(this.#groups.map(async (group) => ({ ...group, rows: await group.rows() })));
   }
 
-  /** Reads the use of all limits. */
+  /** Reads the usage of all limits. */
   limits(): Promise<readonly LimitReport[]> {
     return Promise.all(
       this.#limits.map(async ({ use, ...limit }) => ({ ...limit, ...await use() })),

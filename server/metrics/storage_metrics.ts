@@ -1,5 +1,6 @@
 /**
- * The metrics of `storage/`, which is a library and knows no registry, and those of its file system.
+ * The metrics of `storage/` and its file system. They are declared here because that library doesn't depend on the
+ * registry.
  *
  * @module
  */
@@ -7,7 +8,7 @@
 import { type LogStore, WRITABLE_LOG_ID_MAX } from "../../storage/mod.ts";
 import { counter, defineLatency, defineRowMetrics, gauge, type Metrics } from "./definitions.ts";
 
-/** Declares the metrics of the node's store. `volume` measures the file system; `null`: unknown. */
+/** Declares the metrics of the log store. `volume` measures the file system, and returns `null` if it can't. */
 export function storageMetrics(
   store: LogStore,
   volume?: () => Promise<{ sizeBytes: number; freeBytes: number } | null>,
@@ -15,7 +16,7 @@ export function storageMetrics(
   return [
     defineRowMetrics({ rows: () => [store.stats] }, {
       walrus_storage_failed: gauge(
-        "1 if a disk write or fsync has failed. The node refuses writes until it restarts.",
+        "1 if a disk write or fsync has failed. The node rejects writes until it restarts.",
         () => store.failure !== null,
       ),
       walrus_storage_written_records_total: counter("Records written to disk.", (s) => s.records),
@@ -39,7 +40,7 @@ export function storageMetrics(
       ),
     }),
     defineLatency("walrus_storage_flush_latency_seconds", {
-      help: "Time to write and fsync one group commit on this node, over the last 1,024.",
+      help: "Time to write and fsync one group commit, over the last 1,024 commits.",
       quantilesMs: () => {
         const { commitLatencyMsP50, commitLatencyMsP99 } = store.stats;
         return { 0.5: commitLatencyMsP50, 0.99: commitLatencyMsP99 };
@@ -53,9 +54,9 @@ export function storageMetrics(
     }),
     {
       limit: "log_ids",
-      what: "log ids of its data directory",
-      advice: "At 100 % it stores no new segments. Replace it: add a node with a new directory, " +
-        "then run walrus cli remove-node",
+      what: "log ids in its data directory",
+      advice: "At the limit, the node stores no new segments. Replace it: add a node with an " +
+        "empty data directory, then run walrus cli remove-node",
       severity: "warning",
       max: WRITABLE_LOG_ID_MAX,
       use: () => ({ used: store.stats.nextLogId }),

@@ -1,5 +1,5 @@
 /**
- * The services with which a node works for the clients of other nodes. Each is declared beside its caller.
+ * The RPC services that handle requests forwarded by other nodes. Each is declared next to its caller.
  *
  * @module
  */
@@ -14,7 +14,7 @@ import type { Routes } from "./routing/routes.ts";
 import { serveMarkers } from "./transaction_router.ts";
 import { serveLeaderReads, type WatermarkWatcher } from "./wait/watermark_watcher.ts";
 
-/** Returns the endpoints of all these services. */
+/** Returns the endpoints of all partition services. */
 export function servePartitions(routes: Routes, watermarkWatcher: WatermarkWatcher): Endpoints[] {
   return [
     serveAppends(routes),

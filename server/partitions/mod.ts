@@ -1,7 +1,7 @@
 /**
- * Partitions, wherever their segments are. For all protocols there is one way to append (`append/`), one
- * to read (`read/`, with its cache in `cache/`) and one to wait (`wait/`). `routing/` calls the leader, with retries. Uses
- * metadata, segments and the network between nodes.
+ * Partition operations that work on any node, regardless of where the segments are. All protocols share one append path
+ * (`append/`), one read path (`read/`, cached in `cache/`) and one long poll (`wait/`). `routing/` calls the leader with
+ * retries. Uses `server/metadata/`, `server/replication/`, `server/records/` and `server/rpc/`.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Transactions, between their coordinator and the leaders of partitions.
+ * Routes the transaction coordinator's requests to partition leaders: writing markers and describing producers.
  *
  * @module
  */
@@ -16,15 +16,15 @@ import { binary, defineService, type Endpoints, jsonWithBigints, rpc, serve } fr
 import { batchResult } from "./routing/messages.ts";
 import { ifLeading, isNotLeading, type Routes } from "./routing/routes.ts";
 
-/** Ends in one call. */
+/** Maximum number of transaction markers per RPC. */
 const ENDS_MAX = 4096;
 
-/** An end, for the leader of this segment. */
+/** A request to the leader of a segment to write a transaction marker. */
 type EndRequest = TransactionEnd & Omit<SegmentTarget, "generation">;
 
-/** In a response, `null` says that the node doesn't lead the segment. */
+/** A `null` result means that the node is not the segment's leader. */
 export const MARKER_RPC = defineService("partitions", {
-  /** The answer for an end is 0 if it is done. */
+  /** The result for a marker is 0 on success. */
   endTransactions: rpc<readonly EndRequest[], (BatchResult | null)[]>({
     request: binary(list(struct<EndRequest>({
       partition: string,
@@ -51,16 +51,16 @@ export function serveMarkers(routes: Routes): Endpoints {
   });
 }
 
-/** Ends that travel to a node together. */
+/** A batch of marker requests for one node. */
 interface EndCall {
   readonly ends: EndRequest[];
   readonly answers: Promise<(BatchResult | null)[]>;
 }
 
-/** One per node. */
+/** Sends transaction markers to partition leaders, batched per node. Called by the transaction coordinator. */
 export class TransactionRouter implements TransactionPartitions {
   readonly #routes: Routes;
-  /** By node: the call that the next microtask sends. */
+  /** The batch for each node that the next microtask sends. */
   readonly #calls: Map<number, EndCall> = new Map();
 
   constructor(routes: Routes) {
@@ -73,7 +73,7 @@ export class TransactionRouter implements TransactionPartitions {
     try {
       await routes.callLeader(end.partition, async ({ leader, number: segment }) => {
         if (routes.isDeleted(end)) return true;
-        // This node's metadata still has an earlier topic of that name.
+        // Local metadata is stale, and still has an earlier topic of that name.
         if (segment < end.topicEpoch) return null;
         const request = { ...end, segment };
         const answer =
@@ -129,7 +129,7 @@ export class TransactionRouter implements TransactionPartitions {
   }
 }
 
-/** Never rejects. */
+/** Writes a marker as the leader. Returns errors instead of rejecting. */
 async function endHere({ segments }: Routes, end: EndRequest): Promise<BatchResult | null> {
   const led = segments.led(end.partition);
   if (led?.number !== end.segment) return null;

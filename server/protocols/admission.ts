@@ -1,15 +1,15 @@
 /**
- * The one place where HTTP and Kafka requests get their memory. The sessions call it for every request, so a handler
- * does nothing to be bounded. A request passes these steps:
+ * Memory admission control for HTTP and Kafka requests. Sessions apply it to every request, so handlers need no
+ * memory accounting of their own. A request passes these steps:
  *
- * | step | share | reserves |
- * | ---- | ----- | -------- |
- * | its body is read (long_request.ts) | `longRequests` | the body's length |
+ * | step | memory share | reserves |
+ * | ---- | ------------ | -------- |
+ * | its body is read (long_request.ts) | `longRequests` | the body's size |
  * | {@link Admission.begin} | `requestState` | an estimate for each partition and item that it may touch |
  * | its handler calls {@link Admission.broker} | `longMessages` | a message above 1 MiB, decompressed |
- * | {@link Admission.respond} | the same two | the real length, until the client has read the response |
+ * | {@link Admission.respond} | the previous two | the actual size, until the client has read the response |
  *
- * ⛔ Y2: a request waits for the shares in this order only, and never for one that it holds. So requests can't deadlock.
+ * ⛔ Y2: a request acquires the shares only in this order, and never waits for one that it holds. This prevents deadlock.
  *
  * @module
  */
@@ -27,33 +27,33 @@ import { sizeOf } from "../features/compaction/key_lookup/mod.ts";
 import { LongMessages, type LongRead } from "./long_messages.ts";
 import type { AcceptedClient } from "./session.ts";
 
-/** Estimate of what a request holds for each partition that it touches, in bytes. */
+/** Estimated request state per partition, in bytes. */
 export const PARTITION_STATE_BYTES = 512;
-/** Smaller state and responses need no reservation, in bytes. The limit of connections bounds them. */
+/** State and responses up to this size need no reservation, in bytes. The connection limit bounds their total. */
 const UNRESERVED_BYTES_MAX = 64 * 1024;
-/** Part of `requestState` that one estimate may take. Above it, a large request would wait until all others are done. */
+/** Maximum fraction of `requestState` per estimate. Without it, a large request would wait for all others to finish. */
 const ESTIMATE_FRACTION_MAX = 1 / 2;
-/** Maximum time that a request waits for memory, in milliseconds. Kafka's clients give up then, too. */
+/** Maximum time that a request waits for memory, in milliseconds. It matches Kafka's default request timeout. */
 export const ADMISSION_TIMEOUT_MS = 30_000;
 
-/** What a session knows of a request before it is handled. */
+/** The memory estimate of a request before it is handled. */
 export interface Estimate {
   readonly bytes: number;
-  /** The response may be much longer. Such a request also waits while its user has many unread responses. */
+  /** Whether the response may far exceed the estimate. If so, the request also waits while its user is at the limit. */
   readonly mayGrow: boolean;
 }
 
-/** The memory of one connection's requests. Only one of them at a time may use it. */
+/** Owns the memory reservations of one connection. Only one request at a time may use it. */
 export class Admission {
-  /** For a handler that needs a reservation for each read. */
+  /** Used directly by handlers that need one reservation per read. */
   readonly long: LongMessages;
   readonly #client: Pick<AcceptedClient, "budgets" | "clock" | "connection">;
   readonly #statePool: MemoryPool;
   readonly #decompresses: boolean;
   #state: Reservation | null = null;
-  /** For the longest message of the request. Limits of pages and fetches bound the others. */
+  /** Reservation for the request's largest message. Page and fetch limits bound the other messages. */
   #message: Reservation | null = null;
-  /** Number of requests that have ended. ⛔ A read may outlive its request, and must keep no memory then. */
+  /** Number of finished requests. ⛔ A read that outlives its request must not keep a reservation. */
   #ended = 0;
   #admitted: { inner: Broker; broker: Broker } | null = null;
 
@@ -69,9 +69,9 @@ export class Admission {
   }
 
   /**
-   * Reserves memory for a request's state. Returns `undefined` if the request may begin at once.
+   * Reserves memory for a request's state. Returns `undefined` if the request can start immediately.
    *
-   * @throws {UnavailableError} if there is no memory in time.
+   * @throws {UnavailableError} if the reservation times out.
    */
   begin({ bytes: estimateBytes, mayGrow }: Estimate): Promise<void> | undefined {
     const { connection } = this.#client, pool = this.#statePool;
@@ -86,13 +86,13 @@ export class Admission {
     });
   }
 
-  /** Returns `inner` with admission of the messages that it returns. */
+  /** Wraps `inner` so that memory is reserved for the large messages that it returns. */
   broker(inner: Broker): Broker {
     if (this.#admitted?.inner !== inner) this.#admitted = { inner, broker: this.#admit(inner) };
     return this.#admitted.broker;
   }
 
-  /** Replaces the estimates by the length of the response. Returns the function to call when the client has read it. */
+  /** Replaces the estimates with the response size. Returns a function to call once the client has read the response. */
   respond(lengthBytes: number): () => void {
     const { budgets, connection } = this.#client, pool = this.#statePool;
     const isLong = this.#message !== null && lengthBytes > READ_BYTES_MAX;
@@ -107,7 +107,7 @@ export class Admission {
     return held?.release ?? doNothing;
   }
 
-  /** Hands over the request's state. Returns the function that releases it. */
+  /** Transfers ownership of the state reservation to the caller. Returns the function that releases it. */
   detachState(): () => void {
     const state = this.#state;
     this.#state = null;
@@ -118,20 +118,20 @@ export class Admission {
     this.detachState()();
   }
 
-  /** Call it when the client has read all messages of a response that goes on. */
+  /** Releases the message reservation. A streaming response calls it once the client has read all messages so far. */
   releaseMessage(): void {
     this.#message?.release();
     this.#message = null;
   }
 
-  /** Releases everything that the request holds. */
+  /** Releases all reservations of the request. */
   end(): void {
     this.#ended++;
     this.releaseState();
     this.releaseMessage();
   }
 
-  /** The calls of the broker that return messages, or that wait for them. */
+  /** Overrides the broker calls that return messages or wait for them. */
   #admit(inner: Broker): Broker {
     const { queues, tables } = inner;
     return overlay(inner, {
@@ -165,7 +165,7 @@ export class Admission {
     });
   }
 
-  /** Jobs that find no memory go back without losing an attempt. */
+  /** Acquires queue messages. If memory is unavailable, releases them without counting a delivery attempt. */
   #take({ queues }: Broker, request: TakeRequest): Promise<Taken[]> {
     return this.#read({
       read: (isRetry) => queues.take(isRetry ? { ...request, waitMs: 0 } : request),
@@ -174,7 +174,7 @@ export class Admission {
           (sum, { bytes, lent }) => sum + this.#recordsBytes(bytes) + (lent?.bytes.length ?? 0),
           0,
         ),
-      // It is refused if the user has lost its rights meanwhile. The leases expire then.
+      // This is denied if the user's ACLs were revoked in the meantime. The leases then expire.
       discard: (taken) => void queues.giveBack(request, taken).catch(() => {}),
       timeoutMs: Math.max(request.waitMs, REQUEST_TIMEOUT_MS),
     });
@@ -188,7 +188,7 @@ export class Admission {
     given: Pick<LongRead<Result>, "bytesOf" | "read"> & Partial<LongRead<Result>>,
   ): Promise<Result> {
     const ended = this.#ended;
-    // Not an async function: it would keep the dropped result while it waits.
+    // Not an async function, which would retain the discarded result during the wait.
     return given.read(false).then((result) => {
       if (ended !== this.#ended) return result;
       const bytes = given.bytesOf(result);

@@ -1,14 +1,14 @@
 /**
- * Memory budgets for all connections of a node: for buffers that are kept for the next long frame, since idle
- * connections must be cheap; and for large responses, which a client may never read.
+ * Node-wide memory budgets for client connections. One bounds the read buffers that are retained for the next large
+ * frame, so that idle connections stay cheap. Another bounds large responses, which a client may never read.
  *
  * @module
  */
 
-/** Largest buffer that one connection keeps. */
+/** Maximum size of the buffer that one connection retains. */
 const RETAINED_BYTES_MAX = 512 * 1024;
 
-/** A number of bytes to take from and give back to. */
+/** A non-blocking byte budget. */
 export class BufferBudget {
   readonly #totalBytes: number;
   #leftBytes: number;
@@ -37,7 +37,7 @@ export class BufferBudget {
   }
 }
 
-/** One connection's share of a budget. */
+/** Tracks how much of a budget one connection's buffer uses. */
 export class RetainedBuffer {
   readonly #budget: BufferBudget;
   #bytes = 0;
@@ -46,7 +46,7 @@ export class RetainedBuffer {
     this.#budget = budget;
   }
 
-  /** Whether an empty buffer of this length may be kept. */
+  /** Reserves budget for an empty buffer of this size. Returns false if the buffer must be dropped. */
   mayRetain(bytes: number): boolean {
     if (bytes <= this.#bytes) return true;
     if (bytes <= RETAINED_BYTES_MAX && this.#budget.take(bytes - this.#bytes)) {

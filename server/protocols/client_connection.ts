@@ -1,13 +1,11 @@
 /**
- * A client's connection as sessions have it: the one place that writes to a client, and where its user's quota counts.
+ * A client connection as sessions use it. It serializes all writes to the client and enforces the user's byte quota.
  *
- * Responses, the answer to a login and the reason why a connection ends come from different places, and the system takes
- * one write at a time. Here each waits for those before it. The listener sees from this whether the client takes them,
- * whoever has written them.
+ * Responses, login results and disconnect reasons come from different components, but a socket accepts one write at a
+ * time. Writes are therefore queued here, which also lets the listener detect a client that has stopped reading.
  *
- * A user that has used too much of its quota waits before its next request. Responses are never delayed: Kafka's clients
- * are told the delay in them (KIP-219), and wait by themselves. Others notice nothing but slow answers, and TCP makes them
- * send less.
+ * A user over quota is throttled before its next request. Responses are never delayed. Kafka clients receive the
+ * throttle time in the response (KIP-219) and back off. Other clients see higher latency and TCP backpressure.
  *
  * @module
  */
@@ -23,61 +21,61 @@ import {
 import { type Holder, type MemoryPool, type Reservation, UnavailableError } from "../common/mod.ts";
 import type { UserQuotas } from "../quotas/mod.ts";
 
-/** Longer writes are divided, bytes. The listener's sweep closes a client that takes none between two sweeps. */
+/** Maximum size of one socket write, in bytes. The listener closes a client that completes none between two sweeps. */
 export const PIECE_BYTES = 1024 * 1024;
-/** Time that the node may need for a request, in milliseconds. After it, a request that keeps memory counts as stalled. */
+/** Time allowed for handling a request, in milliseconds. After it, a request that holds memory counts as stalled. */
 const HANDLING_MS_MAX = 8000;
 /**
- * After a response, the next read begins a request, or the rest of one that was sent early. Clients that get no response
- * for a long time are delayed after so many bytes. Most requests are shorter, so they are read without a pause.
+ * Maximum number of bytes read without a throttle check. The check normally runs on the first read after a response,
+ * which is near a request boundary. This limit covers clients that receive no response for a long time.
  */
 const PENDING_RESPONSE_BYTES_MAX = 16 * 1024 * 1024;
-/** A delay is computed again after so long, milliseconds: the quota may have changed. */
+/** Interval at which a throttle delay is recomputed, in milliseconds, because the quota may have changed. */
 const STEP_MS = 1000;
 
 const CLOSED = Object.freeze(new UnavailableError("the client's connection is closed"));
 
-/** Whose quota counts. */
+/** The quota that a connection is charged to. */
 export interface ConnectionQuota {
   clock: Clock;
   quotas: UserQuotas;
-  /** `null`: nobody's. */
+  /** Returns the quota owner, or `null` if the client is not authenticated. */
   user: () => string | null;
-  /** Called before the connection is closed, because other clients need its memory. */
+  /** Called before the connection is closed to free its memory for other clients. */
   onEvicted?: () => void;
 }
 
-/** One per client. */
+/** Wraps one client's socket with a write queue, throttling and memory accounting. The client listener creates it. */
 export class ClientConnection implements Connection {
   readonly remote: string;
-  /** Number of writes that the client has taken. */
+  /** Number of completed writes. */
   writes = 0;
-  /** Bytes that are reserved for this client, in all pools. */
+  /** Bytes reserved for this client across all pools. */
   reservedBytes = 0;
-  /** Whether the session calls {@link awaitQuota} before each request. Then reads don't wait after a response. */
+  /** Whether the session calls {@link awaitQuota} before each request. If so, reads after a response aren't throttled. */
   isPacedBySession = false;
   readonly #connection: Connection;
   readonly #quota: ConnectionQuota | null;
-  /** Bytes to read once more. */
+  /** Bytes that were pushed back by {@link unread}. */
   #unread: Uint8Array | null = null;
-  /** Writes that the client hasn't taken. */
+  /** Number of pending writes. */
   #waiting = 0;
   #lastWrite: Promise<void> = Promise.resolve();
   #isEnding = false;
   #isAnswered = false;
   #pendingResponseBytes = 0;
-  /** Bytes of a request that doesn't say yet who sends it. */
+  /** Bytes received before the request's user is known. */
   #unownedBytes = 0;
   /** See {@link letPass}. */
   #mayPass = false;
-  /** Ends the present delay. */
+  /** Interrupts the current throttle delay. */
   #wake: (() => void) | null = null;
   #isClosed = false;
-  /** When the client was given the piece that it must read now. */
+  /** Start time of the current chunk's write. */
   #writeSinceMs = 0;
-  /** Since when the client must send the next piece of a request; `null`: it needn't. */
+  /** Time since which the next request chunk is expected, or `null` if none is expected. */
   #readSinceMs: number | null = null;
-  /** Ends waits for memory. */
+  /** Aborts pending memory reservations when the connection closes. */
   #closing: AbortController | null = null;
 
   constructor(connection: Connection, quota: ConnectionQuota | null = null) {
@@ -86,12 +84,12 @@ export class ClientConnection implements Connection {
     this.#quota = quota;
   }
 
-  /** Whether the client must read before anything else can be sent. */
+  /** Whether a write is pending. */
   get isWriting(): boolean {
     return this.#waiting > 0;
   }
 
-  /** While there is nothing to count. */
+  /** The underlying socket's fast path. `null` while the connection is metered or has pushed-back bytes. */
   get direct(): DirectConnection | null {
     const isPlain = this.#unread === null && !this.#isMetered;
     return isPlain ? this.#connection.direct ?? null : null;
@@ -109,18 +107,18 @@ export class ClientConnection implements Connection {
     return Promise.resolve(count);
   }
 
-  /** Lets the next reads return these bytes once more. Not while a read waits. */
+  /** Pushes bytes back, so that the next reads return them again. Must not be called while a read is pending. */
   unread(bytes: Uint8Array): void {
     if (bytes.length === 0) return;
     this.#unread = this.#unread === null ? bytes : joinBytes([bytes, this.#unread]);
   }
 
-  /** Resolves when the system has taken all. Any number of writes may wait: they keep their order. */
+  /** Resolves when the kernel has accepted all bytes. Concurrent writes are sent in order. */
   write(bytes: Uint8Array): Promise<void> {
     return this.#isEnding ? Promise.reject(this.#ended()) : this.#write(bytes);
   }
 
-  /** Sends what the system takes at once, maybe nothing. Returns the number of bytes: {@link write} the rest. */
+  /** Sends without blocking and returns the number of bytes sent, possibly 0. Pass the remainder to {@link write}. */
   sendParts(parts: readonly Uint8Array[]): number {
     if (this.isWriting || this.#isEnding || this.#isMetered) return 0;
     const sent = this.#connection.direct?.sendParts?.(parts) ?? 0;
@@ -130,8 +128,8 @@ export class ClientConnection implements Connection {
   }
 
   /**
-   * Closes the connection after a last message. Nothing else is written any more. A client that hasn't taken what was
-   * written before it isn't told: it would keep the connection open.
+   * Sends a final message and closes the connection. Later writes fail. If a write is pending, the message is skipped,
+   * because a client that isn't reading would keep the connection open.
    */
   end(last: Uint8Array): void {
     if (this.isWriting || this.#isEnding) return this.close();
@@ -146,7 +144,7 @@ export class ClientConnection implements Connection {
     this.#connection.close();
   }
 
-  /** The user whose quota and memory count. */
+  /** The user that is charged for this connection's traffic and memory. */
   get user(): string | null {
     return this.#quota?.user() ?? null;
   }
@@ -162,7 +160,7 @@ export class ClientConnection implements Connection {
     return pool.reserve(bytes, { owner: this.user, holder: this.holder(), signal, timeoutMs });
   }
 
-  /** Returns the holder for one reservation. */
+  /** Returns a `Holder` for one reservation, through which the pool detects stalls and evicts this client. */
   holder(): Holder {
     return {
       stalledMs: (heldMs) => {
@@ -178,7 +176,7 @@ export class ClientConnection implements Connection {
     };
   }
 
-  /** Says whether the client must send another piece of a request that has reserved memory. */
+  /** Starts or stops the stall timer for the next chunk of a request that has reserved memory. */
   expectChunk(isExpected: boolean): void {
     this.#readSinceMs = isExpected ? this.#nowMs() : null;
   }
@@ -187,22 +185,22 @@ export class ClientConnection implements Connection {
     return this.#quota?.clock.nowMs() ?? 0;
   }
 
-  /** Whether the client waits because of its quota. */
+  /** Whether the client is being throttled. */
   get isDelayed(): boolean {
     return this.#wake !== null;
   }
 
-  /** How long the next request will be delayed, milliseconds, after a response with so many bytes. */
+  /** Returns the throttle time of the next request after a response of `responseBytes`, in milliseconds. */
   delayMs(responseBytes: number): number {
     const user = this.#quota?.user() ?? null;
     if (user === null) return 0;
-    // Kafka's throttle time has 31 bits.
+    // Kafka's throttle time is an int32.
     return Math.min(Math.ceil(this.#quota!.quotas.waitMs(user, responseBytes)), INT32_MAX);
   }
 
   /**
-   * Resolves when the user may send a request. Call it where the next read comes too late for that: when a user has logged
-   * in by the request itself, and before a request takes what others need.
+   * Waits until the user is within its quota. Call it when throttling the next read would be too late: if the request
+   * itself authenticates the user, or before the request acquires shared resources.
    */
   async awaitQuota(): Promise<void> {
     this.#countUnowned();
@@ -211,23 +209,23 @@ export class ClientConnection implements Connection {
   }
 
   /**
-   * Lets reads begin at once, whatever the user has used, until {@link endPass} is called. Call it after a request that
-   * the quota must not delay: the next one is probably of the same kind.
+   * Exempts reads from throttling until {@link endPass} is called. Call it after a request that must not be throttled,
+   * because the next request is probably of the same type.
    */
   letPass(): void {
     this.#mayPass = true;
     this.#pendingResponseBytes = 0;
-    this.#wake?.(); // a read may have begun while the request waited
+    this.#wake?.(); // a read may already be throttled
   }
 
-  /** Whether the last read may have skipped the quota. */
+  /** Whether the last read may have bypassed throttling. */
   get isPassing(): boolean {
     return this.#mayPass;
   }
 
   /**
-   * Call it before a request that the quota applies to. Returns the delay that its read has skipped, if any.
-   * ⛔ L3: otherwise a client could send a heartbeat or a login before each request.
+   * Ends the exemption before a request that is subject to the quota. Returns the delay that its read bypassed, if any.
+   * ⛔ L3: otherwise a client could evade its quota by sending a heartbeat or a login before each request.
    */
   endPass(): Promise<void> | undefined {
     if (!this.#mayPass) return undefined;
@@ -236,8 +234,8 @@ export class ClientConnection implements Connection {
   }
 
   /**
-   * Call it before a lookup: a request that passes the quota, and whose response can be much longer than it. Returns its
-   * delay, if any. ⛔ L3: otherwise a user in debt could repeat lookups without a limit.
+   * Throttles a lookup, which is a quota-exempt request whose response can be much larger than the request. Returns the
+   * delay, if any. ⛔ L3: otherwise a user over quota could send unlimited lookups.
    */
   awaitLookup(requestBytes: number): Promise<void> | undefined {
     this.countLookup(requestBytes);
@@ -293,7 +291,7 @@ export class ClientConnection implements Connection {
   };
 
   #ended(): NetworkError {
-    return new NetworkError("Other", `Connection with ${this.remote} broke: this node ends it.`);
+    return new NetworkError("Other", `Connection with ${this.remote} was closed by the server.`);
   }
 
   get #isMetered(): boolean {
@@ -303,7 +301,7 @@ export class ClientConnection implements Connection {
     return name === null ? quotas.areUsed : quotas.isLimited(name);
   }
 
-  /** Call it when it is known who has sent the request: a client may log in by the request itself. */
+  /** Charges the bytes received before the user was known. An HTTP request carries its own credentials. */
   #countUnowned(): void {
     if (this.#unownedBytes === 0) return;
     const user = this.#quota!.user();
@@ -345,7 +343,7 @@ export class ClientConnection implements Connection {
     }
   }
 
-  /** Resolves after one step of a delay, or when `#wake` is called. */
+  /** Resolves after one step of a throttle delay, or when `#wake` is called. */
   #sleep(waitMs: number): Promise<void> {
     return new Promise((resolve) => {
       const timer = this.#quota!.clock.after(Math.min(waitMs, STEP_MS), resolve);

@@ -39,32 +39,32 @@ import { DetectedSession, type ProtocolSessions } from "./detected_session.ts";
 import type { Protocol } from "./protocol.ts";
 import { DisconnectError, IDLE_SESSION_BYTES_MAX, type SessionBudgets } from "./session.ts";
 
-/** Maximum number of connections, if the memory budget allows it. Further ones get an error and are closed. */
+/** Maximum number of connections, if the memory budget allows it. Further connections get an error and are closed. */
 export const CLIENT_CONNECTIONS_MAX = 20_000;
-/** Part of the share `connections` that idle sessions may take. Buffers that have grown may keep the rest. */
+/** Maximum fraction of the `connections` memory share for idle sessions. The remainder is for retained buffers. */
 const IDLE_FRACTION_MAX = 3 / 4;
 /**
- * Interval of the sweep, milliseconds. A client that makes no progress between two sweeps, in the middle of a frame or
- * with unread responses, is closed.
+ * Interval of the stall check, in milliseconds. A client with an incomplete frame or unread responses is disconnected
+ * if it makes no progress between two checks.
  */
 export const SWEEP_MS = 30_000;
-/** How long clients have to disconnect by themselves before the node stops, milliseconds. */
+/** Grace period for clients to disconnect at shutdown, in milliseconds. */
 const DISCONNECT_GRACE_MS = 150;
-/** Where clients must log in, a connection that hasn't is closed after so long, milliseconds. */
+/** Time that a client has to authenticate, if authentication is required, in milliseconds. */
 export const LOGIN_TIMEOUT_MS = 10_000;
-/** Such connections at the same time. */
+/** Maximum number of connections that are waiting to authenticate. */
 const UNAUTHENTICATED_MAX = 1024;
-/** How often it is checked who is logged out, and how long the buffers are, milliseconds. */
+/** Interval of the check for revoked logins and excess buffer memory, in milliseconds. */
 export const CHECK_MS = 250;
-/** What a client does wrong is logged at most this often for its host, milliseconds. */
+/** Minimum interval between identical log lines about one host, in milliseconds. */
 const REPEATED_LINE_MS = 60_000;
-/** Such lines in that time, for all hosts together. */
+/** Maximum number of such lines per interval, across all hosts. */
 const REPEATED_LINES_MAX = 20;
 
-const EVICTED = "it made no progress while other clients waited for its memory: " +
-  "check the client's network, or give the node more with --memory";
+const EVICTED = "the client stalled while other clients were waiting for its memory: " +
+  "check the client's network, or raise --memory";
 
-/** What the listener needs. */
+/** Dependencies of {@link ClientListener}. */
 export interface ClientListenerParts {
   clock: Clock;
   logger: Logger;
@@ -72,16 +72,16 @@ export interface ClientListenerParts {
   memory: MemoryBudget;
   partitionCount: SessionBudgets["partitionCount"];
   sessions: ProtocolSessions;
-  /** Largest request, bytes. */
+  /** Maximum request size, in bytes. */
   maxFrameBytes: number;
-  /** Makes the access of a new client. `onLogIn`: called when it has logged in. If that throws, the login has failed. */
+  /** Creates the `Access` of a new client. `onLogIn` runs after authentication, which fails if it throws. */
   openAccess: (
     connection: Connection,
     onLogIn: () => void,
     forwardedFor?: string | null,
   ) => Access;
   quotas: UserQuotas;
-  /** One more listener, whose clients are told the addresses of the first. */
+  /** An additional listener whose clients receive the advertised addresses of the first one. */
   ownerListener?: Listener | undefined;
 }
 
@@ -89,19 +89,19 @@ export interface ClientListenerParts {
 export type ConnectionCounts = Record<Protocol | "unknown", number>;
 
 interface ServedSession {
-  /** Whether the client was served, and must log in now: its user has changed, or there were none before. */
+  /** Whether the client must authenticate again, because its user changed or authentication was enabled. */
   isLoggedOut: () => boolean;
   /** Completed reads and writes at the last sweep. */
   progress: number;
   connection: ClientConnection;
-  /** Whether the client waits because of its quota. */
+  /** Whether the client is being throttled. */
   isDelayed: () => boolean;
   /** See {@link Access.user}. */
   user: () => string | null;
   ended: Promise<void>;
 }
 
-/** One per node. */
+/** Owns the node's client connections and their memory budgets. It starts a session for each connection. */
 export class ClientListener {
   readonly #listeners: readonly Listener[];
   readonly #parts: ClientListenerParts;
@@ -156,21 +156,21 @@ export class ClientListener {
     return [
       defineRowMetrics({ rows, labels: ["protocol"] }, {
         walrus_client_connections: gauge(
-          "Open client connections. The protocol is unknown until the client has sent something.",
+          "Number of open client connections. The protocol is unknown until the first bytes arrive.",
           ({ count }) => count,
         ),
       }),
       {
         limit: "connections",
         what: "client connections",
-        advice: "At the limit it refuses new clients. Raise --memory, or add nodes",
+        advice: "New connections are rejected at the limit. Raise --memory, or add nodes",
         max: this.#connectionsMax,
         use: () => ({ used: this.#sessions.size }),
       },
     ];
   }
 
-  /** Number of connections by protocol. Those that have sent nothing yet count as `unknown`. */
+  /** Number of connections by protocol. A connection that has sent nothing yet counts as `unknown`. */
   get connections(): ConnectionCounts {
     const counts = { text: 0, kafka: 0, http: 0, tls: 0, unknown: 0 };
     for (const { protocol } of this.#sessions.keys()) counts[protocol ?? "unknown"]++;
@@ -178,8 +178,8 @@ export class ClientListener {
   }
 
   /**
-   * Accepts no more connections, and ends those of Kafka's clients between two requests. They ask another node who leads then.
-   * Resolves when all have ended, or at the limit: a busy producer always has a request on its way.
+   * Stops accepting connections and closes Kafka connections between requests, so that their clients refresh metadata
+   * from another node. Resolves when all are closed or after `limitMs`, because a busy producer is never idle.
    */
   async dismiss(limitMs: number): Promise<void> {
     this.#stopAccepting();
@@ -199,10 +199,10 @@ export class ClientListener {
   }
 
   /**
-   * Accepts no more connections. Resolves when every session has responded to what it had read, or at the limit. If it
-   * closed them at once, busy clients would not know whether their last requests were done. Clients that understand
-   * `unavailable` are served a little longer: the broker tells them to use another node. For other clients a closed
-   * connection is better than an `ERR`.
+   * Stops accepting connections. Resolves when every session has responded to the requests that it has read, or after
+   * `limitMs`. Closing immediately would leave the outcome of in-flight requests unknown. Clients that handle
+   * `unavailable` get a grace period in which the broker directs them to another node. Other clients handle a closed
+   * connection better than an `ERR`.
    */
   async drain(limitMs: number): Promise<void> {
     this.#stopAccepting();
@@ -214,7 +214,7 @@ export class ClientListener {
     await withLimit(clock, limitMs - DISCONNECT_GRACE_MS, ended);
   }
 
-  /** Accepts no more connections, and closes all. */
+  /** Stops accepting connections and closes all open ones. */
   close(): void {
     this.#stopAccepting();
     for (const timer of this.#timers) timer.cancel();
@@ -229,9 +229,9 @@ export class ClientListener {
       stopTimer?.();
       stopTimer = null;
     };
-    // The latest one counts: an HTTP client has another one for each request.
+    // The most recent `Access` applies. HTTP creates one per request.
     let access: Access;
-    // An HTTP client logs in with each request. To count the connections each time would cost more than the request.
+    // HTTP authenticates each request. Count connections only when the user changes, because counting is expensive.
     let counted: string | null = null;
     const onLogIn = () => {
       if (access.user !== counted) this.#mustHaveCapacityFor(access.user);
@@ -262,10 +262,10 @@ export class ClientListener {
     };
     const session = new DetectedSession(client, { ...this.#parts, onBroken });
     if (this.#sessions.size >= this.#connectionsMax) {
-      // Clients recognize `unavailable`, and use another node (client/errors.ts).
-      const reason = `this node serves ${this.#connectionsMax} connections already`;
+      // Clients recognize `unavailable` and fail over to another node (client/errors.ts).
+      const reason = `this node has reached its limit of ${this.#connectionsMax} connections`;
       keepOpen();
-      this.#log("warn", "this node refuses clients: it serves as many as it can", {
+      this.#log("warn", "connection limit reached; rejecting new clients", {
         connections: this.#connectionsMax,
       });
       return session.end(wireMessage(new UnavailableError(reason)));
@@ -274,7 +274,7 @@ export class ClientListener {
       keepOpen();
       this.#sessions.delete(session);
     });
-    // HTTP clients log in with each request.
+    // HTTP authenticates each request, so its connections can stay open.
     const isLoggedOut = () => stopTimer === null && access.mustLogIn && session.protocol !== "http";
     this.#sessions.set(session, {
       progress: 0,
@@ -287,42 +287,42 @@ export class ClientListener {
     this.#armCheck();
   }
 
-  /** @throws {UnavailableError} if the user has more connections than its quota or share. It may have fewer to another node. */
+  /** @throws {UnavailableError} if the user exceeds its connection quota or fair share on this node. */
   #mustHaveCapacityFor(user: string | null): void {
     if (user === null) return;
     const quota = this.#parts.quotas.connectionsMax(user);
     const all = { max: CLIENT_CONNECTIONS_MAX, total: this.#sessions.size };
-    // The cluster's owners have no share: their names begin with `@`.
+    // The fair share doesn't apply to the cluster's owners, whose names start with `@`.
     const hasSpareCapacity = user.startsWith("@") || capacityIn({ ...all, used: all.total }) >= 0;
     if (quota === Infinity && hasSpareCapacity) return;
     const count = [...this.#sessions.values()].filter((session) => session.user() === user).length;
     const most = quota === Infinity ? count + capacityIn({ ...all, used: count }) : quota;
     if (count <= most) return;
-    // Kafka clients aren't told the reason, and try again soon.
-    this.#log("warn", "a user wants more connections than its quota", { user, quota: most });
+    // Log it, because Kafka clients don't receive the reason and simply reconnect.
+    this.#log("warn", "user exceeded its connection quota", { user, quota: most });
     throw new UnavailableError(
-      `user ${user} has as many connections to this node as its quota or share allows: ${most}`,
+      `user ${user} has reached its connection quota or fair share on this node: ${most}`,
     );
   }
 
-  /** Logs what a client can't know: it only sees that its connection is closed. */
+  /** Logs why a connection was closed, because the client doesn't receive the reason. */
   #onBroken(connection: Connection, error: unknown): void {
     const { remote } = connection;
     if (isBug(error)) return this.#parts.bugs.report(error, { remote });
     const host = networkOf(connection);
     if (error instanceof DisconnectError) {
       const reason = error.message;
-      return this.#log("warn", "a client was disconnected", { remote, reason }, host);
+      return this.#log("warn", "disconnected a client", { remote, reason }, host);
     }
     if (error instanceof NetworkError) {
-      if (error.code !== "NoTls") return; // it has left
-      const line = "a client doesn't use TLS, which this port requires";
+      if (error.code !== "NoTls") return; // the client disconnected
+      const line = "rejected a plaintext connection on a TLS port";
       return this.#log("warn", line, { remote }, host);
     }
-    // After the others, it asks again, mostly another node.
+    // After any other error, the client retries, usually on another node.
     if (errorCodeOf(error) !== "internal") return;
     const stack = error instanceof Error ? error.stack ?? error.message : String(error);
-    this.#log("error", "a client was disconnected by a fault of this node", {
+    this.#log("error", "disconnected a client after an internal error", {
       remote,
       error: stack,
     });
@@ -334,16 +334,16 @@ export class ClientListener {
   }
 
   /**
-   * ⛔ Looks at each session. An error ends the connection that it belongs to: this runs in timers, where it would end the
-   * node otherwise.
+   * Calls `visit` for each session. ⛔ An error closes only that session's connection. This runs in timers, where an
+   * uncaught error would terminate the process.
    */
   #visit(
-    look: (session: DetectedSession, served: ServedSession) => void,
+    visit: (session: DetectedSession, served: ServedSession) => void,
     sessions: Iterable<[DetectedSession, ServedSession]> = this.#sessions,
   ): void {
     for (const [session, served] of sessions) {
       try {
-        look(session, served);
+        visit(session, served);
       } catch (error) {
         this.#onBroken(served.connection, error);
         served.connection.close();
@@ -351,7 +351,7 @@ export class ClientListener {
     }
   }
 
-  /** Returns the function to call when the client has logged in, or the connection has ended. */
+  /** Starts the login timeout. Returns a function to call when the client authenticates or disconnects. */
   #awaitLogin(connection: Connection): () => void {
     this.#unauthenticated.add(connection);
     const timer = this.#parts.clock.after(LOGIN_TIMEOUT_MS, () => connection.close());
@@ -361,7 +361,7 @@ export class ClientListener {
     };
   }
 
-  /** Runs while there are sessions. */
+  /** Schedules the periodic check, which runs only while there are sessions. */
   #armCheck(): void {
     if (this.#check !== null || this.#isClosed || this.#sessions.size === 0) return;
     this.#check = this.#parts.clock.after(CHECK_MS, () => {
@@ -385,7 +385,7 @@ export class ClientListener {
     arm();
   }
 
-  /** Ends sessions whose client made no progress since the last sweep. Idle ones may stay forever. */
+  /** Closes sessions that have stalled since the last sweep. Idle sessions have no timeout. */
   #sweep(): void {
     this.#visit((session, seen) => {
       const { isWriting, writes } = seen.connection;
@@ -393,25 +393,25 @@ export class ClientListener {
       const isStuck = (isWriting || session.isMidRequest) && progress === seen.progress;
       if (isStuck && !seen.isDelayed()) {
         session.end(
-          `no progress for ${SWEEP_MS} ms: a frame is incomplete, or responses are not read`,
+          `no progress for ${SWEEP_MS} ms: incomplete frame or unread responses`,
         );
       }
       seen.progress = progress;
     });
   }
 
-  /** Bytes in the buffers of sessions that no other share covers. */
+  /** Returns the bytes in session buffers that no other memory share accounts for. */
   #unreservedBytes(): number {
     const { memory, responses } = this.#budgets, state = memory.pool("requestState");
     let bytes = Math.max(0, state.usedBytes - state.capacityBytes);
-    // A reservation covers only its own client. A request is in the read buffer, and once more while it is appended.
+    // A reservation covers only its own client. A request counts twice: in the read buffer and in the pending append.
     for (const [{ bufferedBytes }, { connection }] of this.#sessions) {
       bytes += Math.max(0, bufferedBytes - 2 * connection.reservedBytes);
     }
     return Math.max(0, bytes - responses.usedBytes);
   }
 
-  /** The last line of defense: ends the largest sessions of the users that hold the most. */
+  /** Enforces the buffer limit as a last resort, by closing the largest sessions of the users that hold the most. */
   #limitBuffers(): void {
     let excessBytes = this.#unreservedBytes() - this.#parts.memory.bytesOf("connections");
     if (excessBytes <= 0) return;
@@ -425,7 +425,7 @@ export class ClientListener {
     this.#visit((session) => {
       if (excessBytes <= 0) return;
       excessBytes -= session.bufferedBytes;
-      session.end("too many bytes of unfinished frames wait on this node: try again later");
+      session.end("too many bytes of incomplete frames are buffered on this node: retry later");
     }, largest);
   }
 }

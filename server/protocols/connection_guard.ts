@@ -1,8 +1,8 @@
 /**
- * Confines exceptions to the client connection that they belong to.
+ * Confines an exception to the client connection that caused it.
  *
- * An exception in a timer, an event listener or a promise that nobody awaits has no caller, so it ends the process. ⛔
- * Sessions run all such code through their guard. A house rule checks that (`tests/house_rules/request_rules.ts`).
+ * An exception in a timer, an event listener or an unawaited promise terminates the process. ⛔ Sessions must run all
+ * such code through their guard. A lint rule enforces this (`tests/house_rules/request_rules.ts`).
  *
  * @module
  */
@@ -10,16 +10,16 @@
 import type { Clock, Scheduler, Timer } from "../../world/mod.ts";
 import { isBug } from "../common/mod.ts";
 
-/** What a guard does with errors. */
+/** Dependencies of {@link ConnectionGuard}. */
 export interface ConnectionGuardParts {
   readonly clock: Clock;
-  /** Logs an error, as a bug if it is one. */
+  /** Logs an error, and reports it if it is a bug. */
   readonly report: (error: unknown) => void;
   /** Closes the connection. */
   readonly close: () => void;
 }
 
-/** One per client connection. It is also the connection's clock, so timers are guarded without a further call. */
+/** Catches the asynchronous errors of one connection. It is also the connection's clock, so all timers are guarded. */
 export class ConnectionGuard implements Clock {
   readonly #parts: ConnectionGuardParts;
 
@@ -33,18 +33,18 @@ export class ConnectionGuard implements Clock {
     this.#parts.close();
   };
 
-  /** Logs the error if it is a bug, or was caused by one. For errors that the client gets as a response. */
+  /** Logs the error if it or one of its causes is a bug. Use it for errors that are returned to the client. */
   reportIfBug(error: unknown): void {
     if (isBug(error)) this.#parts.report(error);
     else if ((error as Error).cause !== undefined) this.reportIfBug((error as Error).cause);
   }
 
-  /** Lets a promise run without a caller. A rejection ends the connection. */
+  /** Runs a promise in the background. A rejection closes the connection. */
   detach(work: Promise<unknown>): void {
     work.then(undefined, this.fail);
   }
 
-  /** Wraps an event listener. An exception in it ends the connection. */
+  /** Wraps an event listener so that an exception closes the connection. */
   wrap<Args extends unknown[]>(listener: (...args: Args) => unknown): (...args: Args) => void {
     return (...args) => {
       try {

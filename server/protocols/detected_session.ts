@@ -1,6 +1,6 @@
 /**
- * A client connection whose protocol is not known yet. Its first bytes tell, which may arrive one at a time. Then a
- * session of that protocol takes over, and reads them again.
+ * Protocol detection for a new connection. The first bytes, which may arrive one at a time, identify the protocol.
+ * They are then pushed back, and a session for that protocol takes over.
  *
  * @module
  */
@@ -10,28 +10,28 @@ import { ResponseWriter } from "../../client/wire/mod.ts";
 import { mayAwaitResponse, type Protocol, protocolOf } from "./protocol.ts";
 import { type AcceptedClient, DisconnectError, type OpenSession, type Session } from "./session.ts";
 
-/** Size of the first read, bytes. Most first requests fit, and a silent connection holds no more than this. */
+/** Size of the first read, in bytes. Most first requests fit, and a connection that sends nothing uses no more. */
 const FIRST_READ_BYTES = 256;
 /**
- * The same while clients should use another node. It tells the protocol, and no request is so short. ⛔ The system resets a
- * connection that is closed with unread bytes, and Kafka clients go to another node then. After a normal end, franz-go and
- * KafkaJS don't: they take it for a wrong configuration, and give their messages up.
+ * Size of the first read while the node is not serving. It is enough to detect the protocol, but less than any request.
+ * ⛔ Closing a socket with unread bytes resets the connection, which makes Kafka clients try another node. After a clean
+ * close, franz-go and KafkaJS assume a configuration error and drop their messages.
  */
 const NOT_SERVING_READ_BYTES = 6;
 /**
- * How long we wait for the byte that tells a Kafka request from a text frame that is too long, milliseconds. The client
- * may have sent the frame's length only, and wait for the error.
+ * Timeout for the byte that distinguishes a Kafka request from an oversized text frame, in milliseconds. A text client
+ * may send only the length prefix and then wait for the error.
  */
 export const AMBIGUOUS_MS = 2000;
 
-/** A client with TLS would wait forever. Only the log can tell why it doesn't get in. */
-const NO_SESSIONS = "it uses TLS, and this port doesn't: start the node with --tls-cert and " +
-  "--tls-key, or the client without TLS";
+/** A TLS client would hang on a plaintext port. The reason can only be logged, not sent. */
+const NO_SESSIONS = "TLS handshake on a plaintext port: start the node with --tls-cert and " +
+  "--tls-key, or disable TLS in the client";
 
-/** The sessions of each protocol. `null`: connections with this protocol are closed. Only `tls` may be missing. */
+/** The session factory of each protocol. `null` closes such connections, and is only valid for `tls`. */
 export type ProtocolSessions = Readonly<Record<Protocol, OpenSession | null>>;
 
-/** See above. It has no text or Kafka in it: once the protocol is known, it only passes calls on. */
+/** Detects a connection's protocol and then delegates to that protocol's session. The client listener creates it. */
 export class DetectedSession implements Session {
   readonly #client: AcceptedClient;
   readonly #sessions: ProtocolSessions;
@@ -41,7 +41,7 @@ export class DetectedSession implements Session {
   #firstCount = 0;
   #isEnded = false;
   #protocol: Protocol | null = null;
-  /** `null`: the protocol is not known yet. */
+  /** `null` until the protocol is detected. */
   #session: Session | null = null;
 
   constructor(
@@ -49,7 +49,7 @@ export class DetectedSession implements Session {
     { sessions, maxFrameBytes, onBroken = () => {} }: {
       sessions: ProtocolSessions;
       maxFrameBytes: number;
-      /** Called with what `Session.run` has thrown. */
+      /** Called with the error that `Session.run` throws. */
       onBroken?: (error: unknown) => void;
     },
   ) {
@@ -59,7 +59,7 @@ export class DetectedSession implements Session {
     this.#onBroken = onBroken;
   }
 
-  /** `null`: it is not known yet. */
+  /** The detected protocol, or `null` before detection. */
   get protocol(): Protocol | null {
     return this.#protocol;
   }
@@ -84,7 +84,7 @@ export class DetectedSession implements Session {
     try {
       const protocol = this.#protocol = await this.#detect();
       if (protocol === null) return;
-      // A thousand clients may connect first, and then log in at the same moment.
+      // Yield to the scheduler, because a thousand clients may connect first and then authenticate simultaneously.
       await admitConnection(this.#client.budgets.turns);
       if (this.#isEnded) return;
       this.#client.connection.unread(this.#first.subarray(0, this.#firstCount));
@@ -109,7 +109,7 @@ export class DetectedSession implements Session {
     this.#session?.finishWhenIdle?.();
   }
 
-  /** A client of unknown protocol gets the reason as a text response. Other clients take that for an invalid length. */
+  /** Before detection, sends the reason as a text response. Clients of other protocols read it as an invalid length. */
   end(reason: string): void {
     if (this.#session !== null) return this.#session.end(reason);
     this.#isEnded = true;
@@ -118,14 +118,14 @@ export class DetectedSession implements Session {
     this.#client.connection.end(last.bytes);
   }
 
-  /** Reads until the protocol is known; `null` if the connection is closed before that. */
+  /** Reads until the protocol is detected. Returns `null` if the connection closes first. */
   async #detect(): Promise<Protocol | null> {
     const { access, clock, connection } = this.#client;
     let isCut = false;
     for (;;) {
       const first = this.#first.subarray(0, this.#firstCount);
       const protocol = protocolOf(first, this.#maxFrameBytes);
-      // Other sessions serve the client, and get its first request in one piece.
+      // Only Kafka needs the short read. For other protocols, read the remainder of the first request.
       if (protocol === "kafka" || (protocol !== null && !isCut)) return protocol;
       const timer = mayAwaitResponse(first, this.#maxFrameBytes)
         ? clock.after(AMBIGUOUS_MS, () => this.#rejectAmbiguous())
@@ -143,8 +143,8 @@ export class DetectedSession implements Session {
 
   #rejectAmbiguous(): void {
     this.end(
-      `a frame of more than ${this.#maxFrameBytes} bytes was announced, or a Kafka request was ` +
-        `begun and not continued: closing the connection`,
+      `frame exceeds ${this.#maxFrameBytes} bytes, or a Kafka request is incomplete: ` +
+        `closing the connection`,
     );
   }
 }

@@ -267,7 +267,7 @@ async function run(seed: number): Promise<void> {
   const parts = {
     crc32c: crc32cByTables,
     maxFrameBytes: MAX_FRAME_BYTES,
-    unpacking: new DecompressionBudget(clock),
+    decompression: new DecompressionBudget(clock),
   };
   const listening = network.host("node").listen(ADDRESS);
   const logger: Logger = {

@@ -1,11 +1,11 @@
 /**
- * Quotas and shares. Uses `common/`, `rpc/` and the client's types.
+ * Quotas and fair shares. Uses `common`, `rpc` and the client's types.
  *
- * - `user_quotas.ts`: what one user may send to a node, and receive from it. Connections apply it
- *   (`protocols/client_connection.ts`), so no protocol session has to know it.
- * - `storage_quotas.ts`: what a user's requests may make the cluster store. Writers charge it, and the user's broker
- *   applies it (`auth/call_costs.ts`).
- * - `shares.ts` divides a cluster-wide limit, such as that of partitions, among users.
+ * - `user_quotas.ts` limits each user's network throughput on a node. Connections enforce it
+ *   (`protocols/client_connection.ts`), so protocol sessions don't have to.
+ * - `storage_quotas.ts` limits the state that a user's requests make the cluster store. Writers charge the quota, and
+ *   the user's broker enforces it (`auth/call_costs.ts`).
+ * - `shares.ts` divides a global limit, such as the partition limit, among users.
  *
  * @module
  */

@@ -1,19 +1,19 @@
 /**
- * A limit in bytes per second, as a token bucket that may be overdrawn.
+ * A byte-rate limiter: a token bucket whose balance may go negative.
  *
  * @module
  */
 
-/** A user that was idle may use so much at once, milliseconds of its quota. */
+/** Default burst size, in milliseconds of the rate. */
 const BURST_MS = 1000;
 
 /**
- * Bytes are counted when they have passed. A request isn't divided: it may overdraw the bucket, and then nothing more
- * passes until that is made up for.
+ * A token bucket that is charged after the transfer. Requests aren't split, so one may overdraw the bucket. The caller
+ * then waits until the balance has recovered. User quotas and storage accounts use it.
  */
 export class RateLimit {
-  /** Bytes that may pass now. Negative: too many have. */
-  #left: number;
+  /** The balance, in bytes. It is negative when the bucket is overdrawn. */
+  #balance: number;
   #bytesPerMs: number;
   #atMs: number;
   readonly #burstMs: number;
@@ -21,31 +21,31 @@ export class RateLimit {
   constructor(bytesPerSecond: number, nowMs: number, { burstMs = BURST_MS } = {}) {
     this.#burstMs = burstMs;
     this.#bytesPerMs = bytesPerSecond / 1000;
-    this.#left = this.#bytesPerMs * burstMs;
+    this.#balance = this.#bytesPerMs * burstMs;
     this.#atMs = nowMs;
   }
 
-  /** Sets another limit. What was overdrawn stays so. */
+  /** Changes the rate. Any debt is carried over. */
   change(bytesPerSecond: number, nowMs: number): void {
     this.#refill(nowMs);
     this.#bytesPerMs = bytesPerSecond / 1000;
   }
 
-  /** Counts bytes that have passed. */
+  /** Charges bytes that were transferred. */
   take(bytes: number, nowMs: number): void {
     this.#refill(nowMs);
-    this.#left -= bytes;
+    this.#balance -= bytes;
   }
 
-  /** How long nothing may pass, milliseconds, if `bytes` more pass now. */
+  /** Returns the throttle time in milliseconds, assuming that `bytes` more are charged now. */
   waitMs(nowMs: number, bytes = 0): number {
     this.#refill(nowMs);
-    return Math.max(0, (bytes - this.#left) / this.#bytesPerMs);
+    return Math.max(0, (bytes - this.#balance) / this.#bytesPerMs);
   }
 
   #refill(nowMs: number): void {
     const full = this.#bytesPerMs * this.#burstMs;
-    this.#left = Math.min(full, this.#left + (nowMs - this.#atMs) * this.#bytesPerMs);
+    this.#balance = Math.min(full, this.#balance + (nowMs - this.#atMs) * this.#bytesPerMs);
     this.#atMs = nowMs;
   }
 }

@@ -1,19 +1,19 @@
 /**
- * One bound for what all users need, and inside it a share for each of them.
+ * A global limit that is divided into fair shares per user.
  *
- * Without a quota, a user may have up to {@link PER_FREE} times what is free after that: two thirds of what the others have
- * left. So nobody can leave nothing for them, and nobody has to know how many users there will be. Switches share their
- * buffers among their ports like this (Choudhury and Hahne, "Dynamic queue length thresholds", 1998).
+ * A user without a quota may use up to {@link PER_FREE} times the capacity that remains free, which is two thirds of
+ * what the other users have left. So no user can exhaust the resource, and the number of users needn't be known.
+ * Network switches share buffers in this way (Choudhury and Hahne, "Dynamic queue length thresholds", 1998).
  *
  * @module
  */
 
-/** A user with more than this, times what is free, gets nothing more. */
+/** Maximum ratio of a user's usage to the free capacity. */
 const PER_FREE = 2;
 
-/** What the owners have of one thing, such as partitions. Pure: metadata uses it, too. */
+/** Tracks each owner's usage of one resource, such as partitions. It is pure, because metadata also uses it. */
 export class Shares {
-  /** The most that all of them can have together. */
+  /** The limit for all owners combined. */
   readonly max: number;
   readonly #used: Map<string, number> = new Map();
   #total = 0;
@@ -22,17 +22,17 @@ export class Shares {
     this.max = max;
   }
 
-  /** What all owners have together. It may be more than {@link max}: nothing is taken away if the bound was higher. */
+  /** The combined usage. It may exceed {@link max}, because lowering the limit revokes nothing. */
   get total(): number {
     return this.#total;
   }
 
-  /** What one owner has. */
+  /** Returns one owner's usage. */
   usedBy(owner: string): number {
     return this.#used.get(owner) ?? 0;
   }
 
-  /** The owner has so much more now; less, if it is negative. */
+  /** Adds `amount` to the owner's usage. A negative amount releases capacity. */
   add(owner: string, amount: number): void {
     const used = this.usedBy(owner) + amount;
     this.#total += amount;
@@ -40,7 +40,7 @@ export class Shares {
     else this.#used.set(owner, used);
   }
 
-  /** How much more the owner may have; less than 0: it has too much. `quota`: its share, if an operator has set one. */
+  /** Returns the owner's remaining capacity, which is negative if exceeded. A `quota` overrides the fair share. */
   capacityFor(owner: string, quota: number | null = null): number {
     const free = this.max - this.#total;
     const used = this.usedBy(owner);
@@ -50,8 +50,8 @@ export class Shares {
 }
 
 /**
- * For a limit that evicts: the largest amount that each owner may keep, so that all together have at most `max`. Owners with
- * less lose nothing (max-min fairness).
+ * Returns the largest per-owner cap at which the total is at most `max` (max-min fairness). It is for limits that are
+ * enforced by eviction: owners below the cap lose nothing.
  */
 export function fairCap(amounts: readonly number[], max: number): number {
   let left = max, owners = amounts.length;
@@ -63,7 +63,7 @@ export function fairCap(amounts: readonly number[], max: number): number {
   return Infinity;
 }
 
-/** How much more an owner may have of `max`, if it has `used`, and all owners together have `total`. */
+/** Returns the remaining fair share of an owner that uses `used`, when all owners use `total` of `max`. */
 export function capacityIn(
   { max, total, used }: { max: number; total: number; used: number },
 ): number {

@@ -1,5 +1,5 @@
 /**
- * One account of one user: its balance, and the calls and writers that wait until its debt is paid.
+ * A user's storage quota account: its balance, and the calls and writers that wait for it to recover.
  *
  * @module
  */
@@ -8,15 +8,17 @@ import type { Clock, Timer } from "../../world/mod.ts";
 import { RateLimit } from "./rate_limit.ts";
 
 /**
- * - `start`: begins new work. It waits while there is any debt.
- * - `finish`: keeps or ends what the user has, such as a lease or a membership. It may overdraw the account by
- *   {@link OVERDRAFT_MS}. ⛔ So a throttled worker gets fewer jobs, and doesn't lose those that it has.
+ * The priority of a call that waits for an account.
+ *
+ * - `start`: starts new work. It waits while the balance is negative.
+ * - `finish`: renews or completes existing work, such as a lease or a membership. It may overdraw the account by
+ *   {@link OVERDRAFT_MS}. ⛔ So a throttled worker acquires fewer messages, but doesn't lose its leases.
  */
 export type Priority = "start" | "finish";
 
-/** The debt that calls with the priority `finish` may cause, in milliseconds of the quota. */
+/** Maximum debt at which calls with priority `finish` are admitted, in milliseconds of the quota. */
 export const OVERDRAFT_MS = 5000;
-/** Waiters are checked at least this often, milliseconds: the quota may have changed. */
+/** Maximum interval between checks of the waiters, in milliseconds. The quota may change while they wait. */
 const CHECK_MS = 1000;
 
 interface Waiter {
@@ -27,15 +29,15 @@ interface Waiter {
 /** Dependencies of {@link StorageAccount}. */
 export interface StorageAccountParts {
   readonly clock: Clock;
-  /** The present quota, bytes per second; `null`: it was removed. */
+  /** Returns the current quota in bytes per second, or `null` if it was removed. */
   readonly rate: () => number | null;
 }
 
-/** Owned by `StorageQuotas`. */
+/** Holds one account's token bucket and wait queues. `StorageQuotas` owns and calls it. */
 export class StorageAccount {
   readonly #parts: StorageAccountParts;
   readonly #limit: RateLimit;
-  /** In the order of their arrival. */
+  /** The waiters of each priority, in FIFO order. */
   readonly #waiting: Readonly<Record<Priority, Set<Waiter>>> = {
     finish: new Set(),
     start: new Set(),
@@ -48,18 +50,18 @@ export class StorageAccount {
     this.#limit = new RateLimit(bytesPerSecond, parts.clock.nowMs());
   }
 
-  /** Lowers the balance. */
+  /** Deducts bytes from the balance. */
   take(bytes: number): void {
     this.#limit.take(bytes, this.#parts.clock.nowMs());
   }
 
-  /** Returns bytes that were only reserved. */
-  giveBack(bytes: number): void {
+  /** Refunds a reservation. */
+  refund(bytes: number): void {
     this.take(-bytes);
     this.#wakeSoon();
   }
 
-  /** Time until the balance allows this priority, milliseconds. */
+  /** Returns the time until the balance admits this priority, in milliseconds. */
   delayMs(priority: Priority): number {
     const rate = this.#parts.rate(), nowMs = this.#parts.clock.nowMs();
     if (rate === null) return 0;
@@ -67,23 +69,23 @@ export class StorageAccount {
     return Math.max(0, this.#limit.waitMs(nowMs) - (priority === "finish" ? OVERDRAFT_MS : 0));
   }
 
-  /** Resolves with true when it is the caller's turn, and with false after `waitMsMax`. No promise: its turn is now. */
+  /** Resolves with true on admission, or false after `waitMsMax`. Returns `undefined` if admitted immediately. */
   enter(priority: Priority, waitMsMax: number): Promise<boolean> | undefined {
     const waiting = this.#waiting[priority];
     if (waiting.size === 0 && this.delayMs(priority) === 0) return undefined;
     const { promise, resolve } = Promise.withResolvers<boolean>();
-    const giveUp = () => {
+    const onTimeout = () => {
       waiting.delete(waiter);
       resolve(false);
     };
-    const timer = waitMsMax === Infinity ? null : this.#parts.clock.after(waitMsMax, giveUp);
+    const timer = waitMsMax === Infinity ? null : this.#parts.clock.after(waitMsMax, onTimeout);
     const waiter = { resolve, timer };
     waiting.add(waiter);
     this.#wakeSoon();
     return promise;
   }
 
-  /** Ends all waits with false. */
+  /** Resolves all waiters with false. */
   close(): void {
     this.#timer?.cancel();
     for (const waiting of Object.values(this.#waiting)) {
@@ -105,7 +107,7 @@ export class StorageAccount {
     });
   }
 
-  /** Wakes one waiter in each turn of the event loop: its charge decides whether the next one may follow. */
+  /** Admits one waiter per event loop turn, because its charge determines whether the next one may follow. */
   #wakeOne(): void {
     this.#timer?.cancel();
     const priority = this.#waiting.finish.size > 0 ? "finish" : "start";

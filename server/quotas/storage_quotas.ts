@@ -1,8 +1,8 @@
 /**
- * Counts the bytes that requests make the cluster store toward their user's quota (spec/DECISIONS.md, 94).
+ * Charges the bytes that requests make the cluster store to their user's quota (docs/internals/security.md).
  *
- * The node that stores the bytes charges them, and tells the other nodes. So all nodes have about the same balance for a
- * user, and each of them delays the user's calls while that balance is negative.
+ * The node that stores the bytes charges them and notifies the other nodes. So all nodes have about the same balance
+ * for a user, and each throttles the user's calls while that balance is negative.
  *
  * @module
  */
@@ -13,24 +13,24 @@ import { defineService, type Endpoints, oneWay, serve } from "../rpc/mod.ts";
 import { counter, defineMetrics, type Metrics } from "../metrics/mod.ts";
 import { type Priority, StorageAccount } from "./storage_account.ts";
 
-/** What a log adds to the key and value of an entry, bytes: mostly the header of its batch. */
+/** Log overhead per record in addition to its key and value, in bytes. Most of it is the batch header. */
 export const ENTRY_OVERHEAD_BYTES = 80;
-/** Charges are collected for this time before the other nodes get them, milliseconds. */
+/** Interval at which charges are broadcast to the other nodes, in milliseconds. */
 const BROADCAST_MS = 10;
 /**
- * A call reserves this many bytes until it ends, since its charge comes later. Otherwise all connections of a user would
- * pass together while the balance is still positive.
+ * Bytes that a call reserves while it runs, because it is charged later. Otherwise all of a user's connections would be
+ * admitted at once while the balance is still positive.
  */
 const RESERVED_BYTES = 8192;
-/** A longer call, such as a long poll, returns its reservation after this time, milliseconds. */
+/** Maximum duration of a reservation, in milliseconds. A long poll releases it early. */
 const RESERVED_MS_MAX = 50;
 
 /**
- * Each user has these accounts, and each is refilled at the user's quota for incoming bytes.
+ * The accounts of each user. Each is refilled at the rate of the user's inbound quota.
  *
- * - `state`: offsets, groups, transactions, queue records and metadata commands.
- * - `copies`: dead letters and redriven messages. One copy can take minutes of the quota, and acknowledgements must not
- *   wait for that.
+ * - `state`: offsets, groups, transactions, queue state records and metadata commands.
+ * - `copies`: dead letters and redriven messages. One copy can use minutes of the quota, and must not block
+ *   acknowledgements.
  */
 export const STORAGE_ACCOUNTS = ["state", "copies"] as const;
 
@@ -43,54 +43,54 @@ interface Charge {
   bytes: number;
 }
 
-/** Nodes tell each other what they have charged. */
+/** The RPC with which nodes broadcast their charges. */
 export const QUOTA_RPC = defineService("quotas", { charges: oneWay<readonly Charge[]>() });
 
-/** The call was not made: its user has stored more than its quota allows. The client retries. */
+/** The call was rejected without effect because its user has exceeded its storage quota. The client retries. */
 export class ThrottledError extends UnavailableError {}
 
 /** How a call waits for the `state` account, and what it is charged. */
 export interface CallCost {
   readonly priority: Priority;
-  /** Maximum time in the queue, in milliseconds. Then the call fails. */
+  /** Maximum time to wait for admission before the call fails, in milliseconds. */
   readonly waitMsMax: number;
-  /** The call is made after `waitMsMax`, instead of failing. */
+  /** Whether the call proceeds after `waitMsMax` instead of failing. */
   readonly isNeverRejected?: boolean;
-  /** Estimate of its later charge in bytes, if that may be above {@link RESERVED_BYTES}. */
+  /** An estimate of the later charge in bytes, for calls that may exceed {@link RESERVED_BYTES}. */
   readonly expectedBytes?: number;
-  /** What is charged when it is admitted, for writes that nobody else charges. */
+  /** Bytes to charge on admission, for writes that no other component charges. */
   readonly bytes: number;
 }
 
 /** Dependencies of {@link StorageQuotas}. */
 export interface StorageQuotasParts {
   readonly clock: Clock;
-  /** The user's present quota, bytes per second. `null`: the user has none, or doesn't exist. */
+  /** Returns the user's quota in bytes per second, or `null` if it has none or doesn't exist. */
   readonly rateOf: (user: string) => number | null;
-  /** Sends charges to {@link StorageQuotas.handleCharges} of all other nodes. They may be lost. */
+  /** Sends charges to {@link StorageQuotas.handleCharges} on all other nodes. Delivery is best effort. */
   readonly broadcast: (charges: readonly Charge[]) => void;
 }
 
-/** Owns a node's accounts, which exist only for users with a quota. Writers charge it, and the broker asks it. */
+/** Owns the node's accounts, which exist only for users with a quota. Writers charge them, and the broker throttles. */
 export class StorageQuotas {
   readonly endpoints: Endpoints = serve(QUOTA_RPC, {
     charges: (charges) => this.handleCharges(charges),
   });
-  /** Number of calls that have waited for a quota, or failed because of it. */
+  /** Number of calls that a quota has delayed or rejected. */
   throttledCalls = 0;
   readonly #parts: StorageQuotasParts;
   readonly #accounts: Readonly<Record<AccountName, Map<string, StorageAccount>>> = {
     state: new Map(),
     copies: new Map(),
   };
-  /** Charges that the other nodes don't know yet. */
+  /** Charges that have not been broadcast yet. */
   readonly #unsent: Map<StorageAccount, Charge> = new Map();
   #timer: Timer | null = null;
   #isStopped = false;
   readonly metrics: Metrics = [
     defineMetrics({
       walrus_quota_throttled_requests_total: counter(
-        "Requests delayed or rejected because their user wrote more state than its quota.",
+        "Requests delayed or rejected because their user exceeded its quota for stored state.",
         () => this.throttledCalls,
       ),
     }),
@@ -100,12 +100,12 @@ export class StorageQuotas {
     this.#parts = parts;
   }
 
-  /** Whether the user has a quota. Without one, nothing has to be computed for {@link charge}. */
+  /** Whether the user has a quota. If not, callers can skip computing a {@link charge}. */
   isLimited(user: string): boolean {
     return this.#parts.rateOf(user) !== null;
   }
 
-  /** Counts bytes that this node appends for the user, once for all replicas. Call it in the turn of the append. */
+  /** Charges bytes that this node appends for the user, once for all replicas. Call it in the turn of the append. */
   charge(user: string, name: AccountName, bytes: number): void {
     const account = this.#accountOf(user, name);
     if (account === null || bytes <= 0) return;
@@ -116,30 +116,30 @@ export class StorageQuotas {
     this.#timer ??= this.#parts.clock.after(BROADCAST_MS, () => this.#broadcast());
   }
 
-  /** Handles the charges of another node. */
+  /** Applies the charges of another node. */
   handleCharges(charges: readonly Charge[]): void {
     for (const { account, bytes, user } of charges) {
       this.#accountOf(user, account)?.take(bytes);
     }
   }
 
-  /** Time until the account's debt is paid, milliseconds. 0: there is none. */
+  /** Returns the time until the account's balance has recovered, in milliseconds, or 0 if it isn't negative. */
   delayMs(user: string, name: AccountName): number {
     return this.#accountOf(user, name)?.delayMs("start") ?? 0;
   }
 
   /**
-   * For background writers: resolves when the user may store more, or the node stops. Returns no promise if it may now.
-   * Waiters resume in order, one per turn of the event loop: charge in that turn.
+   * Admits a background writer. Resolves when the user may store more or the node stops, and returns `undefined` if no
+   * wait is needed. Waiters resume in order, one per event loop turn, and must charge in that turn.
    */
   admit(user: string, name: AccountName, priority: Priority = "start"): Promise<void> | undefined {
     return this.#accountOf(user, name)?.enter(priority, Infinity)?.then(() => {});
   }
 
   /**
-   * Makes a call that may store state, when the user's account allows it.
+   * Runs a call that may store state, once the user's account admits it.
    *
-   * @throws {ThrottledError} as a rejection, if that takes too long. The call was not made.
+   * @throws {ThrottledError} asynchronously, if admission times out. The call did not run.
    */
   run<T>(user: string, cost: CallCost, call: () => Promise<T>): Promise<T> {
     const account = this.#accountOf(user, "state");
@@ -154,15 +154,14 @@ export class StorageQuotas {
     return turn.then((isAdmitted) => {
       if (isAdmitted || cost.isNeverRejected) return begin();
       throw new ThrottledError(
-        `requests of ${user} have made the cluster store more than its quota of ` +
-          `${this.#parts.rateOf(user)} bytes per second: retry in ` +
-          `${Math.ceil(account.delayMs(cost.priority) / 1000)} s, or have an administrator ` +
-          `raise the quota: walrus cli users quota ${user} --in <bytes>`,
+        `user ${user} has exceeded its quota of ${this.#parts.rateOf(user)} bytes per second ` +
+          `for stored state: retry in ${Math.ceil(account.delayMs(cost.priority) / 1000)} s, ` +
+          `or raise the quota with walrus cli users quota ${user} --in <bytes>`,
       );
     });
   }
 
-  /** Ends all waits. */
+  /** Releases all waiters. */
   stop(): void {
     this.#isStopped = true;
     this.#timer?.cancel();
@@ -175,7 +174,7 @@ export class StorageQuotas {
   async #reserving<T>(account: StorageAccount, call: () => Promise<T>, bytes: number): Promise<T> {
     let reservedBytes = bytes;
     const release = () => {
-      account.giveBack(reservedBytes);
+      account.refund(reservedBytes);
       reservedBytes = 0;
     };
     account.take(reservedBytes);
@@ -188,7 +187,7 @@ export class StorageQuotas {
     }
   }
 
-  /** `null`: the user has no quota. */
+  /** Returns the user's account, or `null` if the user has no quota. */
   #accountOf(user: string, name: AccountName): StorageAccount | null {
     const { clock, rateOf } = this.#parts;
     const accounts = this.#accounts[name];

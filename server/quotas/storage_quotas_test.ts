@@ -20,13 +20,13 @@ function setUp() {
     })
   );
   const [here, there] = nodes as [StorageQuotas, StorageQuotas];
-  /** Returns when the call began. */
+  /** Returns the time at which the call started. */
   const call = (admission: CallCost, user = "ann") =>
     here.run(user, admission, () => Promise.resolve(clock.nowMs()));
   return { call, clock, here, rates, there };
 }
 
-Deno.test("StorageQuotas delays a user's calls for what another node has stored, and nobody else's", async () => {
+Deno.test("StorageQuotas throttles only the user that another node has charged", async () => {
   const { call, clock, here, there } = setUp();
   there.charge("ann", "state", 4 * RATE);
   there.charge("bob", "state", 4 * RATE);
@@ -47,7 +47,7 @@ Deno.test("StorageQuotas lets calls that finish work overdraw the account, up to
   assert.equal(await clock.settle(started), 2000 + OVERDRAFT_MS);
 });
 
-Deno.test("StorageQuotas doesn't let many calls pass together before their charges come", async () => {
+Deno.test("StorageQuotas doesn't admit many concurrent calls before they are charged", async () => {
   const { clock, here, there } = setUp();
   let stored = 0;
   const store = async () => {
@@ -60,7 +60,7 @@ Deno.test("StorageQuotas doesn't let many calls pass together before their charg
   assert.ok(stored >= 10 * RATE && stored <= 15 * RATE, `${stored}`);
 });
 
-Deno.test("StorageQuotas refuses a call that has waited too long, and ends waits when the quota is removed", async () => {
+Deno.test("StorageQuotas rejects a call that times out, and releases waiters when the quota is removed", async () => {
   const { call, clock, here, rates } = setUp();
   here.charge("ann", "state", 1000 * RATE);
   await assert.rejects(clock.settle(call({ ...START, waitMsMax: 1000 })), ThrottledError);

@@ -1,5 +1,5 @@
 /**
- * What each user uses of this node, compared with its quota.
+ * Per-user network quotas on one node.
  *
  * @module
  */
@@ -8,105 +8,105 @@ import type { Quota } from "../common/mod.ts";
 import type { Clock } from "../../world/mod.ts";
 import { RateLimit } from "./rate_limit.ts";
 
-/** Minimum rate for the lookups of a user in debt, in bytes per second. Its clients must find their leaders at any quota. */
+/** Minimum rate for a throttled user's lookups, in bytes per second. Clients must always be able to find leaders. */
 export const LOOKUP_BYTES_PER_SECOND_MIN = 100_000;
-/** Burst of lookups, in milliseconds of their rate. After a failover all clients ask at once. */
+/** Burst size for lookups, in milliseconds of their rate. After a failover, all clients send lookups at once. */
 export const LOOKUP_BURST_MS = 10_000;
 
-/** What {@link UserQuotas} needs. */
+/** Dependencies of {@link UserQuotas}. */
 export interface UserQuotasParts {
   clock: Clock;
-  /** The user's present quota. `null`: the user has none, or doesn't exist. */
+  /** Returns the user's current quota, or `null` if it has none or doesn't exist. */
   quotaOf: (user: string) => Quota | null;
 }
 
-/** What one user has used. All its connections share it. */
-interface Use {
-  /** The quota that the limits were made for. */
+/** One user's rate limiters, which all of its connections share. */
+interface UserLimiters {
+  /** The quota that the limiters are configured for. */
   quota: Quota | null;
   in: RateLimit | null;
   out: RateLimit | null;
-  /** Limits the lookups that pass while `in` or `out` is overdrawn. */
+  /** Limits the lookups that are served while `in` or `out` is overdrawn. */
   readonly lookups: RateLimit;
 }
 
-/** One per node. It remembers only users with a quota. */
+/** Owns the rate limiters of the users that have a quota. Client connections call it. */
 export class UserQuotas {
   readonly #parts: UserQuotasParts;
-  readonly #uses: Map<string, Use> = new Map();
+  readonly #limiters: Map<string, UserLimiters> = new Map();
 
   constructor(parts: UserQuotasParts) {
     this.#parts = parts;
   }
 
-  /** Whether a user with a quota for bytes was here. */
+  /** Whether any user with a byte-rate quota has used this node. */
   get areUsed(): boolean {
-    return this.#uses.size > 0;
+    return this.#limiters.size > 0;
   }
 
-  /** How many connections the user may have. */
+  /** Returns the user's connection limit. */
   connectionsMax(user: string): number {
     return this.#parts.quotaOf(user)?.connections ?? Infinity;
   }
 
-  /** Whether the user has a quota for bytes. */
+  /** Whether the user has a byte-rate quota. */
   isLimited(user: string): boolean {
-    return this.#useOf(user) !== null;
+    return this.#limitersOf(user) !== null;
   }
 
-  /** Counts bytes that came from the user. */
+  /** Charges bytes received from the user. */
   received(user: string, bytes: number): void {
-    this.#useOf(user)?.in?.take(bytes, this.#parts.clock.nowMs());
+    this.#limitersOf(user)?.in?.take(bytes, this.#parts.clock.nowMs());
   }
 
-  /** Counts bytes that went to the user. */
+  /** Charges bytes sent to the user. */
   sent(user: string, bytes: number): void {
-    this.#useOf(user)?.out?.take(bytes, this.#parts.clock.nowMs());
+    this.#limitersOf(user)?.out?.take(bytes, this.#parts.clock.nowMs());
   }
 
-  /** How long no request of the user may be read, milliseconds, if it gets `unsentBytes` first. */
+  /** Returns the throttle time before the user's next request, in milliseconds, including `unsentBytes`. */
   waitMs(user: string, unsentBytes = 0): number {
-    const use = this.#useOf(user);
-    if (use === null) return 0;
+    const limiters = this.#limitersOf(user);
+    if (limiters === null) return 0;
     const nowMs = this.#parts.clock.nowMs();
-    return Math.max(use.in?.waitMs(nowMs) ?? 0, use.out?.waitMs(nowMs, unsentBytes) ?? 0);
+    return Math.max(limiters.in?.waitMs(nowMs) ?? 0, limiters.out?.waitMs(nowMs, unsentBytes) ?? 0);
   }
 
-  /** Counts the bytes of a lookup and its response, if the user is in debt. They also count as received and sent. */
+  /** Charges a throttled user's lookup and its response. The bytes are also charged as received and sent. */
   lookedUp(user: string, bytes: number): void {
-    if (this.waitMs(user) > 0) this.#useOf(user)!.lookups.take(bytes, this.#parts.clock.nowMs());
+    if (this.waitMs(user) > 0) this.#limitersOf(user)!.lookups.take(bytes, this.#parts.clock.nowMs());
   }
 
-  /** Delay of the user's next lookup, in milliseconds. It is never longer than that of another request. */
+  /** Returns the throttle time for the user's next lookup, in milliseconds. It never exceeds that of other requests. */
   lookupWaitMs(user: string): number {
-    const waitMs = this.#useOf(user)?.lookups.waitMs(this.#parts.clock.nowMs()) ?? 0;
+    const waitMs = this.#limitersOf(user)?.lookups.waitMs(this.#parts.clock.nowMs()) ?? 0;
     return Math.min(waitMs, this.waitMs(user));
   }
 
-  /** `null`: the user has no quota for bytes. */
-  #useOf(user: string): Use | null {
+  /** Returns the user's limiters, or `null` if the user has no byte-rate quota. */
+  #limitersOf(user: string): UserLimiters | null {
     const quota = this.#parts.quotaOf(user);
     const { inBytesPerSecond = null, outBytesPerSecond = null } = quota ?? {};
     if (inBytesPerSecond === null && outBytesPerSecond === null) {
-      if (this.#uses.size > 0) this.#uses.delete(user);
+      if (this.#limiters.size > 0) this.#limiters.delete(user);
       return null;
     }
-    const use = this.#uses.get(user) ?? this.#newUse();
-    if (use.quota !== quota) {
-      use.quota = quota;
+    const limiters = this.#limiters.get(user) ?? this.#newLimiters();
+    if (limiters.quota !== quota) {
+      limiters.quota = quota;
       const lookupRate = Math.max(
         LOOKUP_BYTES_PER_SECOND_MIN,
         outBytesPerSecond ?? inBytesPerSecond!,
       );
-      use.lookups.change(lookupRate, this.#parts.clock.nowMs());
-      use.in = this.#limit(use.in, inBytesPerSecond);
-      use.out = this.#limit(use.out, outBytesPerSecond);
-      this.#uses.set(user, use);
+      limiters.lookups.change(lookupRate, this.#parts.clock.nowMs());
+      limiters.in = this.#limit(limiters.in, inBytesPerSecond);
+      limiters.out = this.#limit(limiters.out, outBytesPerSecond);
+      this.#limiters.set(user, limiters);
     }
-    return use;
+    return limiters;
   }
 
-  #newUse(): Use {
+  #newLimiters(): UserLimiters {
     const nowMs = this.#parts.clock.nowMs();
     const lookups = new RateLimit(LOOKUP_BYTES_PER_SECOND_MIN, nowMs, { burstMs: LOOKUP_BURST_MS });
     return { quota: null, in: null, out: null, lookups };

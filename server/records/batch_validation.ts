@@ -1,9 +1,9 @@
 /**
- * Looks into a batch when it is produced, so that its producer hears of what no reader could read. Nobody is told that a
- * message is stored, and then finds that each consumer stops at it.
+ * Validates the records of a produced batch. The producer gets an error for an unreadable batch, instead of an
+ * acknowledgement for messages that would block every consumer.
  *
- * The frame of a compressed batch is looked at each time. The messages in it are, as long as that takes next to no time: a
- * new client with a fault gets the error for its first message, and thousands of batches a second don't wait for this.
+ * The compression frame is always checked. The records are checked only within a small CPU budget. So a faulty client
+ * gets an error for its first message, but thousands of batches per second aren't slowed down.
  *
  * @module
  */
@@ -20,35 +20,35 @@ import { BatchReader } from "./records.ts";
 import { decompressedBytesMaxOf } from "./decompressed_size.ts";
 import type { DecompressionBudget } from "./decompression_budget.ts";
 
-/** What a check costs besides the bytes and messages, as so many bytes: without a codec, and with one. */
+/** Fixed cost of a check, expressed in bytes, for an uncompressed and for a compressed batch. */
 const CHECK_BYTES = 4 * 1024;
 const CODEC_BYTES = 32 * 1024;
-/** How much longer a codec takes for a byte than the quickest. */
-const SLOWNESS: Readonly<Record<Codec, number>> = { none: 1, gzip: 2, snappy: 4, lz4: 4, zstd: 1 };
+/** Decompression cost per byte, relative to the fastest codec. */
+const RELATIVE_COST: Readonly<Record<Codec, number>> = { none: 1, gzip: 2, snappy: 4, lz4: 4, zstd: 1 };
 
-/** Checks a batch whose header was checked. @throws {RecordBatchError} Clients don't send it again. */
-export function mustBeReadable(batch: Uint8Array, unpacking: DecompressionBudget): void {
+/** Validates the records of a batch with a valid header. @throws {RecordBatchError} with a non-retriable code. */
+export function mustBeReadable(batch: Uint8Array, decompression: DecompressionBudget): void {
   const codec = codecOf(batch);
   const bytesMax = codec === "none" ? batch.length : decompressedBytesMax(codec, batch);
-  const mayBeTooLong = codec !== "none" && bytesMax > DECOMPRESSED_BYTES_MAX;
-  if (mayBeTooLong && unpacking.isSpent) throw tooLong();
-  const costBytes = SLOWNESS[codec] * bytesMax + (codec === "none" ? CHECK_BYTES : CODEC_BYTES);
-  if (!mayBeTooLong && !unpacking.mayCheck(costBytes, recordCountOf(batch))) return;
-  const startMs = unpacking.nowMs();
+  const mayBeTooLarge = codec !== "none" && bytesMax > DECOMPRESSED_BYTES_MAX;
+  if (mayBeTooLarge && decompression.isSpent) throw tooLargeError();
+  const costBytes = RELATIVE_COST[codec] * bytesMax + (codec === "none" ? CHECK_BYTES : CODEC_BYTES);
+  if (!mayBeTooLarge && !decompression.mayCheck(costBytes, recordCountOf(batch))) return;
+  const startMs = decompression.nowMs();
   let workBytes = 0;
   try {
     checkMessages(batch);
   } catch (error) {
     if (!(error instanceof RecordBatchError) || error.code !== "CORRUPT_MESSAGE") throw error;
-    if (mayBeTooLong) {
-      // The failed attempt has allocated this much.
+    if (mayBeTooLarge) {
+      // The failed attempt has allocated this many bytes.
       workBytes = DECOMPRESSED_BYTES_MAX;
-      throw tooLong();
+      throw tooLargeError();
     }
-    // ⛔ The other code says that the batch was damaged on its way. Clients would send it for minutes.
-    throw new RecordBatchError("INVALID_RECORD", `No consumer could read this. ${error.message}`);
+    // ⛔ CORRUPT_MESSAGE means corruption in transit and is retriable, so clients would resend the batch for minutes.
+    throw new RecordBatchError("INVALID_RECORD", `The batch is malformed. ${error.message}`);
   } finally {
-    unpacking.spendSince(startMs, workBytes);
+    decompression.spendSince(startMs, workBytes);
   }
 }
 
@@ -56,7 +56,7 @@ function decompressedBytesMax(codec: Codec, batch: Uint8Array): number {
   try {
     return decompressedBytesMaxOf(codec, batch.subarray(BATCH_HEADER_BYTES));
   } catch (error) {
-    const text = `No consumer could unpack this from ${codec}: ${(error as Error).message}`;
+    const text = `The batch is not valid ${codec} data: ${(error as Error).message}`;
     throw new RecordBatchError("INVALID_RECORD", text);
   }
 }
@@ -65,13 +65,13 @@ function checkMessages(batch: Uint8Array): void {
   const reader = new BatchReader(batch);
   for (let index = 0; reader.next(); index++) {
     if (reader.offsetDelta === index) continue;
-    const text = `Message ${index} of the batch says that it is number ${reader.offsetDelta}.`;
+    const text = `Record ${index} of the batch has offset delta ${reader.offsetDelta}.`;
     throw new RecordBatchError("INVALID_RECORD", text, [index]);
   }
 }
 
-function tooLong(): RecordBatchError {
-  // Clients that know this code send the messages in smaller batches.
-  const text = `The batch unpacks to more than ${DECOMPRESSED_BYTES_MAX} bytes.`;
+function tooLargeError(): RecordBatchError {
+  // On this error code, clients split the batch and retry.
+  const text = `The decompressed batch exceeds the limit of ${DECOMPRESSED_BYTES_MAX} bytes.`;
   return new RecordBatchError("MESSAGE_TOO_LARGE", text);
 }

@@ -16,7 +16,7 @@ import { encodeBatch, recordedBatches } from "../../tests/helpers/records/mod.ts
 import { decompressRecords } from "./codecs.ts";
 import { decompressedBytesMaxOf } from "./decompressed_size.ts";
 
-/** A batch whose header is right, whatever its records are. */
+/** Returns a batch with a valid header and arbitrary records. */
 function packed(codec: Codec, records: Uint8Array, messages = 1): Uint8Array {
   const values = Array.from({ length: messages }, (_, offset) => (
     { offset, timestampMs: 1, key: null, value: null, headers: [] }
@@ -37,20 +37,20 @@ function recordsOf(value: Uint8Array, headers = 0): Uint8Array {
   return encodeBatch([message], { leaderEpoch: -1, crc32c }).slice(BATCH_HEADER_BYTES);
 }
 
-/** The code that the producer gets; `null`: none. */
+/** Returns the error code for the producer, or `null` if the batch is accepted. */
 function codeFor(
   batch: Uint8Array,
-  unpacking = new DecompressionBudget(new SimClock()),
+  decompression = new DecompressionBudget(new SimClock()),
 ): string | null {
   try {
-    mustBeReadable(batch, unpacking);
+    mustBeReadable(batch, decompression);
     return null;
   } catch (error) {
     return (error as RecordBatchError).code;
   }
 }
 
-Deno.test("mustBeReadable() takes what clients in other languages have packed", async () => {
+Deno.test("mustBeReadable() accepts batches compressed by clients in other languages", async () => {
   for (const { client, codec, records: batch } of await recordedBatches()) {
     assert.equal(codeFor(batch), null, `${client} ${codec}`);
     const records = batch.subarray(BATCH_HEADER_BYTES);
@@ -60,9 +60,9 @@ Deno.test("mustBeReadable() takes what clients in other languages have packed", 
   }
 });
 
-Deno.test("mustBeReadable() refuses what no consumer can read, so that no client sends it again", async () => {
+Deno.test("mustBeReadable() rejects unreadable batches with a non-retriable error", async () => {
   const lz4 = (await recordedBatches()).find(({ codec }) => codec === "lz4")!.records.slice();
-  lz4[BATCH_HEADER_BYTES + 4]! &= ~0x20; // blocks that refer to earlier ones, as old versions of kafka-python had them
+  lz4[BATCH_HEADER_BYTES + 4]! &= ~0x20; // dependent blocks, as old versions of kafka-python wrote them
   const busy = new DecompressionBudget(new SimClock());
   busy.spend(1e9, 0);
   assert.equal(codeFor(lz4, busy), "INVALID_RECORD");
@@ -73,41 +73,41 @@ Deno.test("mustBeReadable() refuses what no consumer can read, so that no client
   assert.equal(codeFor(packed("gzip", good)), "INVALID_RECORD", "it isn't packed");
   assert.equal(codeFor(packed("gzip", gzipSync(good), 2)), "INVALID_RECORD", "one is missing");
   const second = good.slice();
-  second[3] = 2; // it says that it is the second one
+  second[3] = 2; // offset delta 1
   assert.equal(codeFor(packed("zstd", zstdCompressSync(second))), "INVALID_RECORD");
   const headers = recordsOf(new Uint8Array(1), 10_000);
   assert.equal(codeFor(packed("zstd", zstdCompressSync(headers))), null);
 });
 
-Deno.test("mustBeReadable() refuses batches that unpack to more than a request has", () => {
+Deno.test("mustBeReadable() rejects batches that decompress to more than the request size limit", () => {
   const long = recordsOf(new Uint8Array(15_900_000));
-  const tooLong = recordsOf(new Uint8Array(17_000_000));
+  const tooLargeError = recordsOf(new Uint8Array(17_000_000));
   for (const pack of [gzipSync, zstdCompressSync]) {
     const codec = pack === gzipSync ? "gzip" : "zstd";
-    const unpacking = new DecompressionBudget(new SimClock());
-    assert.equal(codeFor(packed(codec, pack(long)), unpacking), null);
-    assert.equal(codeFor(packed(codec, pack(tooLong)), unpacking), "MESSAGE_TOO_LARGE");
-    unpacking.spend(1e9, 0);
-    assert.equal(codeFor(packed(codec, pack(tooLong)), unpacking), "MESSAGE_TOO_LARGE");
+    const decompression = new DecompressionBudget(new SimClock());
+    assert.equal(codeFor(packed(codec, pack(long)), decompression), null);
+    assert.equal(codeFor(packed(codec, pack(tooLargeError)), decompression), "MESSAGE_TOO_LARGE");
+    decompression.spend(1e9, 0);
+    assert.equal(codeFor(packed(codec, pack(tooLargeError)), decompression), "MESSAGE_TOO_LARGE");
   }
 });
 
-Deno.test("mustBeReadable() lets most batches pass when there are many", () => {
+Deno.test("mustBeReadable() skips most batches under load", () => {
   const clock = new SimClock();
-  const unpacking = new DecompressionBudget(clock);
+  const decompression = new DecompressionBudget(clock);
   const bad = packed("none", concatBytes([recordsOf(new Uint8Array(100_000)), new Uint8Array(1)]));
-  const refused = () => Array.from({ length: 100 }, () => codeFor(bad, unpacking)).filter(Boolean);
+  const refused = () => Array.from({ length: 100 }, () => codeFor(bad, decompression)).filter(Boolean);
   const { length } = refused();
   assert.ok(length >= 10 && length <= 20, `${length}`);
 });
 
-Deno.test("mustBeReadable() reports a batch that is too long as a large step", async () => {
+Deno.test("mustBeReadable() reports an oversized batch as a large step", async () => {
   const clock = new SimClock();
-  const unpacking = new DecompressionBudget(clock);
+  const decompression = new DecompressionBudget(clock);
   const batch = packed("zstd", zstdCompressSync(recordsOf(new Uint8Array(17_000_000))));
-  assert.equal(codeFor(batch, unpacking), "MESSAGE_TOO_LARGE");
-  await clock.settle(unpacking.next(), { maxMs: 100 });
-  assert.ok(!unpacking.isSpent);
+  assert.equal(codeFor(batch, decompression), "MESSAGE_TOO_LARGE");
+  await clock.settle(decompression.next(), { maxMs: 100 });
+  assert.ok(!decompression.isSpent);
   clock.turns.throttle({ isStopped: false, afterLargeStepMs: 1000 });
-  assert.ok(unpacking.isSpent);
+  assert.ok(decompression.isSpent);
 });

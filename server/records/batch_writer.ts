@@ -1,6 +1,6 @@
 /**
- * Writes record batches, for messages that came without one. They are not compressed. The
- * layout is in record_batch.ts and records.ts.
+ * Encodes uncompressed record batches, for messages that didn't arrive in one. See record_batch.ts and records.ts for
+ * the layout.
  *
  * @module
  */
@@ -13,21 +13,21 @@ import {
   BATCH_HEADER_BYTES,
   type BatchProducer,
   encodeBatchHeader,
-  mustHoldHeaders,
+  mustBeWithinHeaderLimits,
   NO_PRODUCER,
 } from "./record_batch.ts";
 
 const ENCODER = new TextEncoder();
 
-/** What a batch needs besides its messages. */
+/** The inputs of a batch other than its messages. */
 export interface BatchOptions {
   readonly leaderEpoch: number;
   readonly crc32c: Crc32c;
-  /** Default: nobody that the leader would recognize. */
+  /** Default: no producer, so the batch is not idempotent. */
   readonly producer?: BatchProducer | undefined;
 }
 
-/** Makes a batch, message by message. */
+/** Builds one record batch incrementally. */
 export class BatchWriter {
   #bytes: Uint8Array;
   #at = BATCH_HEADER_BYTES;
@@ -38,12 +38,12 @@ export class BatchWriter {
   #baseTimestampMs = 0;
   #maxTimestampMs = 0;
 
-  /** @param capacityBytes The first size of the buffer, which grows. */
+  /** @param capacityBytes Initial size of the buffer, which grows as needed. */
   constructor(capacityBytes = 1024) {
     this.#bytes = new Uint8Array(BATCH_HEADER_BYTES + capacityBytes);
   }
 
-  /** Length of the batch until now. */
+  /** The current size of the batch. */
   get lengthBytes(): number {
     return this.#at;
   }
@@ -56,7 +56,7 @@ export class BatchWriter {
   }
 
   /**
-   * Adds a message by its fields: key, value, and name and value of each header.
+   * Adds a message from its fields: the key and value, followed by the name and value of each header.
    *
    * @throws {RecordBatchError} if there are too many headers.
    */
@@ -66,19 +66,19 @@ export class BatchWriter {
   ): void {
     const headers = fields.length / 2 - 1;
     this.#headers += headers;
-    mustHoldHeaders({ message: this.#count, headers, allHeaders: this.#headers });
+    mustBeWithinHeaderLimits({ message: this.#count, headers, allHeaders: this.#headers });
     let bodyBytes = signedBytes(headers);
     for (const field of fields) bodyBytes += fieldBytes(field);
     this.#begin(place, bodyBytes);
     this.#field(fields[0]!);
     this.#field(fields[1]!);
-    this.#signed(headers);
+    this.#varint(headers);
     for (let index = 2; index < fields.length; index++) this.#field(fields[index]!);
   }
 
-  /** Returns the batch. Add no more messages. */
+  /** Completes and returns the batch. No messages may be added afterwards. */
   finish({ crc32c, leaderEpoch, producer = NO_PRODUCER }: BatchOptions): Uint8Array {
-    assertLocal(this.#count > 0, "a batch has messages");
+    assertLocal(this.#count > 0, "a batch must not be empty");
     const batch = this.#bytes.subarray(0, this.#at);
     encodeBatchHeader(batch, {
       ...producer,
@@ -92,7 +92,7 @@ export class BatchWriter {
     return batch;
   }
 
-  /** Writes what comes before the key. `bodyBytes`: length of the record from the key on. */
+  /** Writes the record's fields before the key. `bodyBytes` is the size of the key and everything after it. */
   #begin(
     { offset, timestampMs }: { offset: number; timestampMs: number },
     bodyBytes: number,
@@ -107,20 +107,20 @@ export class BatchWriter {
     const offsetDelta = offset - this.#baseOffset;
     const length = 1 + signedBytes(timestampDelta) + signedBytes(offsetDelta) + bodyBytes;
     this.#reserve(signedBytes(length) + length);
-    this.#signed(length);
+    this.#varint(length);
     this.#at++; // the attributes
-    this.#signed(timestampDelta);
-    this.#signed(offsetDelta);
+    this.#varint(timestampDelta);
+    this.#varint(offsetDelta);
   }
 
   #field(value: Uint8Array | null): void {
-    if (value === null) return this.#signed(-1);
-    this.#signed(value.length);
+    if (value === null) return this.#varint(-1);
+    this.#varint(value.length);
     this.#bytes.set(value, this.#at);
     this.#at += value.length;
   }
 
-  #signed(value: number): void {
+  #varint(value: number): void {
     this.#at = putSigned(this.#bytes, this.#at, value);
   }
 

@@ -1,9 +1,9 @@
 /**
- * Unpacks the records of compressed batches, and packs them again for compaction. Whatever the bytes are, no more memory is taken than the caller allows,
- * besides what a codec needs to work.
+ * Compression and decompression of the records in a batch. For any input, decompression uses no more memory than the
+ * caller's limit plus the codec's working memory.
  *
- * gzip and zstd come with the runtime. For snappy and lz4 we take libraries in plain JavaScript that check each length:
- * the quicker ones in WebAssembly stop working, or lose memory, after a batch that is corrupt on purpose.
+ * gzip and zstd come from the runtime. snappy and lz4 use bounds-checked JavaScript libraries, because the faster
+ * WebAssembly ones stop working or leak memory after a maliciously corrupt batch.
  *
  * @module
  */
@@ -19,58 +19,58 @@ import { DECOMPRESSED_BYTES_MAX, decompressedBytesMaxOf } from "./decompressed_s
 /** Records of at least this size are decompressed into one buffer, in bytes. */
 const PRESIZED_BYTES_MIN = 256 * 1024;
 
-type Unpack = (packed: Uint8Array, bytesMax: number) => Uint8Array;
+type Decompress = (compressed: Uint8Array, bytesMax: number) => Uint8Array;
 
-const UNPACK: Readonly<Record<Codec, Unpack>> = {
+const DECOMPRESSORS: Readonly<Record<Codec, Decompress>> = {
   none: (records) => records,
-  gzip: (packed, bytesMax) => decompressWithZlib("gzip", packed, bytesMax),
+  gzip: (compressed, bytesMax) => decompressWithZlib("gzip", compressed, bytesMax),
   snappy: decompressSnappy,
   lz4: decompressLz4Frame,
-  zstd: (packed, bytesMax) => decompressWithZlib("zstd", packed, bytesMax),
+  zstd: (compressed, bytesMax) => decompressWithZlib("zstd", compressed, bytesMax),
 };
 
 /**
- * Unpacks what follows the header of a batch.
+ * Decompresses the records that follow a batch header.
  *
- * @param bytesMax The most bytes that the result may have.
- * @throws {RecordBatchError} It is corrupt, or has more bytes.
+ * @param bytesMax Maximum size of the result.
+ * @throws {RecordBatchError} if the data is corrupt or the result exceeds `bytesMax`.
  */
 export function decompressRecords(
   codec: Codec,
-  packed: Uint8Array,
+  compressed: Uint8Array,
   bytesMax: number = DECOMPRESSED_BYTES_MAX,
 ): Uint8Array {
   try {
-    return UNPACK[codec](packed, bytesMax);
+    return DECOMPRESSORS[codec](compressed, bytesMax);
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);
-    const message = `The records can't be unpacked from ${codec} to ${bytesMax} bytes: ${reason}`;
+    const message = `Failed to decompress ${codec} records (limit ${bytesMax} bytes): ${reason}`;
     throw new RecordBatchError("CORRUPT_MESSAGE", message);
   }
 }
 
 /**
- * By default the runtime fills chunks of 16 KiB, and then joins them. For a long batch that doubles the garbage, and
- * triples the time. So it gets one chunk of the size that the frame declares.
+ * Decompresses a large batch into a single chunk of the size that the frame declares. By default the runtime fills
+ * 16 KiB chunks and concatenates them, which doubles the garbage and triples the time.
  */
 function decompressWithZlib(
   codec: "gzip" | "zstd",
-  packed: Uint8Array,
+  compressed: Uint8Array,
   bytesMax: number,
 ): Uint8Array {
   const decompress = codec === "gzip" ? gunzipSync : zstdDecompressSync;
-  const declaredBytes = Math.min(decompressedBytesMaxOf(codec, packed), bytesMax);
+  const declaredBytes = Math.min(decompressedBytesMaxOf(codec, compressed), bytesMax);
   if (declaredBytes < PRESIZED_BYTES_MIN) {
-    return bytesOf(decompress(packed, { maxOutputLength: bytesMax }));
+    return bytesOf(decompress(compressed, { maxOutputLength: bytesMax }));
   }
-  // One byte more: the runtime allocates the next chunk when one is full.
+  // Add one byte, because the runtime allocates another chunk as soon as one is full.
   const options = { maxOutputLength: bytesMax, chunkSize: declaredBytes + 1 };
-  const records = bytesOf(decompress(packed, options));
-  // ⛔ The frame may declare too much. Callers count the length of the result, not that of its buffer.
+  const records = bytesOf(decompress(compressed, options));
+  // ⛔ Copy if the frame overstated its size. Callers account for the length of the result, not of its buffer.
   return 2 * records.length < records.buffer.byteLength ? records.slice() : records;
 }
 
-const PACK: Readonly<Record<Codec, (records: Uint8Array) => Uint8Array>> = {
+const COMPRESSORS: Readonly<Record<Codec, (records: Uint8Array) => Uint8Array>> = {
   none: (records) => records,
   gzip: (records) => bytesOf(gzipSync(records)),
   snappy: (records) => compress(records),
@@ -78,20 +78,20 @@ const PACK: Readonly<Record<Codec, (records: Uint8Array) => Uint8Array>> = {
   zstd: (records) => bytesOf(zstdCompressSync(records)),
 };
 
-/** Packs records. ⛔ The result is unpacked once: it replaces the only copy of these messages. */
+/** Compresses records. ⛔ It verifies the result by decompressing it, because it replaces the only copy of the data. */
 export function compressRecords(codec: Codec, records: Uint8Array): Uint8Array {
-  const packed = PACK[codec](records);
-  const again = UNPACK[codec](packed, records.length + 1);
+  const compressed = COMPRESSORS[codec](records);
+  const again = DECOMPRESSORS[codec](compressed, records.length + 1);
   let same = again === records ? records.length : 0;
   while (same < records.length && again[same] === records[same]) same++;
   assertLocal(
     same === again.length && same === records.length,
-    `${codec} unpacks what it has packed`,
+    `${codec} compression must round-trip`,
   );
-  return packed;
+  return compressed;
 }
 
-/** `slice()` of a `Buffer` returns a view. Nobody expects that of bytes. */
+/** Converts a `Buffer` to a plain `Uint8Array`. `Buffer.slice()` returns a view, and callers expect a copy. */
 function bytesOf(buffer: Uint8Array): Uint8Array {
   return new Uint8Array(buffer.buffer, buffer.byteOffset, buffer.byteLength);
 }

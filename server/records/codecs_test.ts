@@ -18,14 +18,14 @@ import { RECORDED_MESSAGES, recordedBatches } from "../../tests/helpers/records/
 const recorded = await recordedBatches();
 
 for (const { client, codec, records } of recorded) {
-  Deno.test(`readMessages() reads what ${client} packed with ${codec}`, () => {
+  Deno.test(`readMessages() decodes a ${codec} batch from ${client}`, () => {
     assert.equal(checkProducedBatch(records, crc32c).codec, codec);
     assert.deepEqual([...readMessages(records)], RECORDED_MESSAGES);
     assert.throws(() => [...readMessages(records, 70_000)], { code: "CORRUPT_MESSAGE" });
   });
 }
 
-/** A frame with one block, as small as LZ4 makes it. */
+/** Returns a frame with one maximally compressed LZ4 block. */
 function lz4Frame(block: Uint8Array): Uint8Array {
   const frame = concatBytes([new Uint8Array(11), block, new Uint8Array(4)]);
   const view = new DataView(frame.buffer);
@@ -35,7 +35,7 @@ function lz4Frame(block: Uint8Array): Uint8Array {
   return frame;
 }
 
-Deno.test("decompressRecords() refuses millions of tiny blocks", () => {
+Deno.test("decompressRecords() rejects millions of tiny blocks", () => {
   const count = 1_000_000;
   const snappy = new Uint8Array(16 + 5 * count);
   snappy.set([0x82, ...new TextEncoder().encode("SNAPPY")]);
@@ -67,7 +67,7 @@ for (const [codec, packed] of Object.entries(BOMBS) as [Codec, Uint8Array][]) {
     });
   });
 
-  Deno.test(`decompressRecords() takes any bytes for ${codec}`, () => {
+  Deno.test(`decompressRecords() handles arbitrary input for ${codec}`, () => {
     const samples = [
       packed,
       ...recorded.filter((each) => each.codec === codec)
@@ -79,7 +79,7 @@ for (const [codec, packed] of Object.entries(BOMBS) as [Codec, Uint8Array][]) {
       fc.nat(),
     ).map(([sample, changes, length]) => {
       const bytes = sample.slice(0, length % 3 === 0 ? length % sample.length : sample.length);
-      // The beginning has the lengths.
+      // The length fields are at the start.
       for (const [at, value] of changes) bytes[at % Math.min(bytes.length, 40)] = value;
       return bytes;
     });
@@ -96,8 +96,8 @@ for (const [codec, packed] of Object.entries(BOMBS) as [Codec, Uint8Array][]) {
   });
 }
 
-Deno.test("decompressRecords() keeps no long buffer for a frame that declares too much", () => {
-  // A frame of zstd without its length, with one raw byte, and 100 compressed blocks that are empty.
+Deno.test("decompressRecords() doesn't retain a large buffer for a frame that overstates its size", () => {
+  // A zstd frame without a content size, with one raw byte and 100 empty compressed blocks.
   const block = (isLast: boolean) => [2 << 3 | 2 << 1 | Number(isLast), 0, 0, 0, 0];
   const blocks = Array.from({ length: 100 }, (_, i) => block(i === 99)).flat();
   const records = decompressRecords(

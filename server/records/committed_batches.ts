@@ -1,6 +1,6 @@
 /**
- * Stored records for a reader that knows neither transactions nor codecs: the batches of committed messages, side by
- * side, decompressed. An uncompressed batch costs one copy, and no work per message.
+ * Converts log records to concatenated, decompressed batches of committed messages, for clients that support neither
+ * transactions nor compression. An uncompressed batch costs one copy and no per-message work.
  *
  * @module
  */
@@ -20,34 +20,34 @@ import {
 } from "./record_batch.ts";
 import type { DecompressionBudget } from "./decompression_budget.ts";
 
-/** Which batches to return. */
+/** Options of {@link committedBatchesOf}. */
 export interface WantedBatches {
-  /** The first batch may begin before this offset. */
+  /** The first requested offset. The first batch may start before it. */
   readonly offset: number;
-  /** No batch is added after this many bytes. */
+  /** No further batch is added once the result has reached this size. */
   readonly maxBytes: number;
   readonly crc32c: Crc32c;
-  readonly unpacking: DecompressionBudget;
+  readonly decompression: DecompressionBudget;
 }
 
-/** Batches in a buffer of their own. */
+/** Batches in a newly allocated buffer. */
 export interface CommittedBatches {
   readonly bytes: Uint8Array;
-  /** The offset after all that was read or skipped. */
+  /** The offset after the last batch that was returned or skipped. */
   readonly nextOffset: number;
 }
 
 /**
- * Leaves out markers, gaps and aborted batches. A batch that can't be decompressed stays compressed, so that its reader
- * can report it.
+ * Returns the batches without markers, gaps and aborted batches. A batch that fails to decompress is returned as it is,
+ * so that the client can report it.
  *
- * @param records The result of a fetch of committed messages. ⛔ Their bytes are changed.
+ * @param records The result of a `read_committed` fetch. ⛔ Its bytes are modified in place.
  */
 export async function committedBatchesOf(
   { bytes, firstOffset, leaderEpoch }: StoredRecords & { leaderEpoch: number },
   wanted: WantedBatches,
 ): Promise<CommittedBatches> {
-  const { maxBytes, offset, unpacking } = wanted;
+  const { maxBytes, offset, decompression } = wanted;
   const batches: Uint8Array[] = [];
   let lengthBytes = 0, baseOffset = firstOffset;
   const reader = new RecordReader(bytes);
@@ -55,8 +55,8 @@ export async function committedBatchesOf(
     if (!reader.isBatch || baseOffset + reader.offsets <= offset) continue;
     let batch = reader.payload();
     if (codecOf(batch) !== "none") {
-      if (unpacking.isSpent && batches.length > 0) break;
-      if (unpacking.mustWait(batch.length)) await unpacking.next();
+      if (decompression.isSpent && batches.length > 0) break;
+      if (decompression.mustWait(batch.length)) await decompression.next();
       batch = decompress(batch, wanted);
     }
     assignBatch(batch, { baseOffset, leaderEpoch });
@@ -66,8 +66,8 @@ export async function committedBatchesOf(
   return { bytes: concatBytes(batches), nextOffset: Math.max(offset, baseOffset) };
 }
 
-function decompress(batch: Uint8Array, { crc32c, unpacking }: WantedBatches): Uint8Array {
-  const header = decodeBatchHeader(batch), startMs = unpacking.nowMs();
+function decompress(batch: Uint8Array, { crc32c, decompression }: WantedBatches): Uint8Array {
+  const header = decodeBatchHeader(batch), startMs = decompression.nowMs();
   let plain = batch;
   try {
     const records = decompressRecords(header.codec, batch.subarray(BATCH_HEADER_BYTES));
@@ -76,8 +76,8 @@ function decompress(batch: Uint8Array, { crc32c, unpacking }: WantedBatches): Ui
     finishBatch(plain, { ...header, at: 0, end: plain.length }, crc32c);
   } catch (error) {
     if (!(error instanceof RecordBatchError)) throw error;
-    unpacking.unreadable += header.recordCount;
+    decompression.unreadable += header.recordCount;
   }
-  unpacking.spendSince(startMs, plain.length);
+  decompression.spendSince(startMs, plain.length);
   return plain;
 }

@@ -1,9 +1,9 @@
 /**
- * Shares the work of looking into batches between all that a node does. A few kilobytes may unpack to megabytes, and a
- * request may ask for thousands of such batches: nothing else would run meanwhile.
+ * A node-wide CPU budget for decompressing and parsing batches. A few kilobytes may decompress to megabytes, and one
+ * request may cover thousands of such batches, which would block the event loop.
  *
- * This work counts in the scheduler's lane `decompress`. Whoever finds its share used up ends with what it has, or waits for `next()`.
- * So limits count the decompressed size of a batch, whichever protocol or node asks for it.
+ * The work is charged to the scheduler lane `decompress`. When the turn's budget is spent, a caller returns a partial
+ * result or waits for `next()`. So the limits apply to the decompressed size of a batch, for all protocols and nodes.
  *
  * @module
  */
@@ -11,43 +11,43 @@
 import type { Clock } from "../../world/mod.ts";
 import { counter, defineMetrics, type Metrics } from "../metrics/mod.ts";
 
-/** What a message takes besides its bytes, and each of its headers. Many small ones are as much work as a long one. */
+/** Fixed cost of each message and header, in bytes. Many small messages cost as much as a large one. */
 export const ELEMENT_BYTES = 64;
-/** Bytes that count as one millisecond of work. */
+/** Number of bytes that count as one millisecond of work. */
 const BYTES_PER_MS = 1024 * 1024;
-/** Work of at most this many bytes doesn't wait behind larger work. */
+/** Work of at most this many bytes isn't queued behind larger work. */
 const SMALL_BYTES_MAX = 128 * 1024;
-/** After a batch of this size, the next one waits while memory is short. Its readers copy it several times. */
+/** After a batch of this size, the next one waits while memory is low, because readers copy it several times. */
 const LARGE_BYTES_MIN = 8 * 1024 * 1024;
 
-/** ⛔ Nobody waits for a turn while it holds more stored bytes than this. Any number of readers may wait. */
+/** ⛔ Maximum stored bytes that a reader may hold while it waits for a turn. The number of waiters is unbounded. */
 const HELD_BYTES_MAX = 2 * 1024 * 1024;
-/** Records up to this size leave their read buffer before they wait for a turn, in bytes. */
+/** Records up to this size are copied out of their read buffer before the reader waits for a turn, in bytes. */
 const COPIED_BYTES_MAX = 128 * 1024;
 
 /**
- * What may be looked at when it is produced, and needn't be: so many bytes in so many milliseconds. That is one hundredth of the
+ * The budget for optional validation of produced batches: `CHECKED_BYTES` per `CHECK_MS`. That is about 1% of the CPU
  * time.
  */
 const CHECKED_BYTES = 1024 * 1024;
 const CHECK_MS = 100;
-/** So many batches pass before another look at the clock, which costs more than to let them pass. */
+/** Number of unvalidated batches between two clock reads. Reading the clock costs more than skipping a batch. */
 const BATCHES_PER_CHECK = 16;
 
-/** Work that keeps more than this many decompressed bytes across turns needs {@link DecompressionBudget.hold}. */
+/** Work that retains more than this many decompressed bytes across turns must call {@link DecompressionBudget.hold}. */
 export const UNHELD_BYTES_MAX: number = 256 * 1024;
 
-/** Records that may lie in a reusable read buffer. Then `release` returns that buffer. */
+/** Records that may be in a pooled read buffer. If so, `release` returns the buffer to its pool. */
 interface ReadRecords {
   readonly bytes: Uint8Array;
   readonly release?: (() => void) | undefined;
 }
 
 /**
- * Copies short records, and releases their read buffer. That buffer has more than 1 MiB, and a reader may wait for
- * seconds until it may decompress a few hundred bytes.
+ * Copies small records and releases their read buffer. The buffer is larger than 1 MiB, and a reader may wait for
+ * seconds to decompress a few hundred bytes.
  */
-function maybeCopyShort<Found extends ReadRecords>(found: Found): Found {
+function maybeCopySmall<Found extends ReadRecords>(found: Found): Found {
   const { bytes, release } = found;
   if (release === undefined || bytes.length > COPIED_BYTES_MAX) return found;
   const copy = { ...found, bytes: bytes.slice(), headroomBefore: 0, release: undefined };
@@ -55,12 +55,12 @@ function maybeCopyShort<Found extends ReadRecords>(found: Found): Found {
   return copy;
 }
 
-/** One per node. */
+/** Owns the node's decompression budget. Every component that parses batches charges its work to it. */
 export class DecompressionBudget {
-  /** Messages that their readers didn't get, since their batch can't be unpacked. It counts each time it is read. */
+  /** Number of messages skipped because their batch couldn't be decoded. Each read counts them again. */
   unreadable = 0;
   readonly #clock: Pick<Clock, "nowMs" | "turns">;
-  /** Who waits for the right to hold a long batch; `null`: nobody holds one. */
+  /** The waiters for {@link hold}, or `null` if the lock is free. */
   #holdQueue: (() => void)[] | null = null;
   #checkedBytes = 0;
   #checkedSinceMs = -Infinity;
@@ -78,12 +78,12 @@ export class DecompressionBudget {
     this.#clock = clock;
   }
 
-  /** Whether this turn's share is used up: open no more batches now. */
+  /** Whether this turn's budget is spent. If so, callers must not open further batches. */
   get isSpent(): boolean {
     return this.#clock.turns.isSpent("decompress");
   }
 
-  /** Whether work of `bytes` may be done now although the share is used up. Small work has a reserve in each turn. */
+  /** Whether work of this size may proceed although the budget is spent. Each turn has a reserve for small work. */
   mayPass(bytes: number): boolean {
     const { turns } = this.#clock;
     if (bytes > SMALL_BYTES_MAX || turns.isSpent("short")) return false;
@@ -91,12 +91,12 @@ export class DecompressionBudget {
     return true;
   }
 
-  /** Call this for each batch, with its unpacked bytes and the number of its messages and headers. */
+  /** Charges one batch: its decompressed size, and its number of messages and headers. */
   spend(bytes: number, elements: number): void {
     this.#clock.turns.spend("decompress", (bytes + ELEMENT_BYTES * elements) / BYTES_PER_MS);
   }
 
-  /** Whether there is time for a check that can be left out, of so many bytes and messages. */
+  /** Whether the budget allows an optional validation of this many bytes and messages. If so, charges it. */
   mayCheck(bytes: number, messages: number): boolean {
     const cost = bytes + ELEMENT_BYTES * messages;
     if (this.#checkedBytes + cost > CHECKED_BYTES) {
@@ -114,19 +114,19 @@ export class DecompressionBudget {
     return this.#clock.nowMs();
   }
 
-  /** Like {@link spend}, but counts the time since `startMs` if that is more. Some codecs are slow, and some batches fail. */
+  /** Like {@link spend}, but charges the time since `startMs` if that is more. It covers slow codecs and failures. */
   spendSince(startMs: number, workBytes: number = 0): void {
     const bytes = Math.max(workBytes, (this.nowMs() - startMs) * BYTES_PER_MS);
-    // ⛔ A batch may lie about its size, and pass as small work.
+    // ⛔ A batch may understate its size to qualify as small work, so charge the reserve too.
     if (this.isSpent) this.#clock.turns.spend("short", bytes / BYTES_PER_MS);
     if (workBytes >= LARGE_BYTES_MIN) this.#clock.turns.reportLargeStep("decompress");
     this.spend(bytes, 0);
   }
 
   /**
-   * Call it between two copies of a message, or of a batch. Each copy of 16 MiB takes about 15 ms.
+   * Call this between two copies of a message or batch. Copying 16 MiB takes about 15 ms.
    *
-   * @returns `undefined` if the next copy may follow at once. Otherwise it may begin when the promise resolves.
+   * @returns `undefined` if the next copy may start immediately, otherwise a promise to wait for.
    */
   maybeYieldAfterCopy(lengthBytes: number): Promise<void> | undefined {
     if (lengthBytes < LARGE_BYTES_MIN) return undefined;
@@ -136,10 +136,10 @@ export class DecompressionBudget {
   }
 
   /**
-   * Takes the right to keep a long decompressed batch across turns. ⛔ One scan has it at a time. Otherwise each of a
-   * thousand searches would keep 32 MiB while it waits for its turn.
+   * Acquires the lock for retaining a large decompressed batch across turns. ⛔ Only one scan may hold it. Otherwise a
+   * thousand scans could each retain 32 MiB while they wait for their turn.
    *
-   * @returns `undefined` if the caller has it now. Otherwise the caller drops its batch, waits, and opens it again.
+   * @returns `undefined` if the lock was free. Otherwise the caller must drop its batch, wait, and reopen the batch.
    */
   hold(): Promise<void> | undefined {
     const queue = this.#holdQueue;
@@ -150,21 +150,21 @@ export class DecompressionBudget {
     return undefined;
   }
 
-  /** Passes the right of {@link hold} on. */
+  /** Releases the lock of {@link hold} to the next waiter. */
   endHold(): void {
     const next = this.#holdQueue!.shift();
     if (next === undefined) this.#holdQueue = null;
     else next();
   }
 
-  /** Whether the holder of a batch of this stored size must wait for {@link next} before it opens it. */
+  /** Whether a caller with a batch of this stored size must wait for {@link next} before it opens the batch. */
   mustWait(storedBytes: number): boolean {
     return storedBytes <= HELD_BYTES_MAX && this.isSpent;
   }
 
   /**
-   * Reads records that will be opened. If they are above {@link HELD_BYTES_MAX} and this turn's share is used up, it
-   * drops them, waits, and reads again. Short records are copied then: see {@link maybeCopyShort}.
+   * Reads records that the caller will parse. If the turn's budget is spent and they exceed {@link HELD_BYTES_MAX}, it
+   * drops them, waits, and reads again. Small records are copied instead: see {@link maybeCopySmall}.
    */
   readInTurn<Found extends ReadRecords>(
     read: () => Promise<Found>,
@@ -176,13 +176,13 @@ export class DecompressionBudget {
       });
     return read().then((found) => {
       if (!this.isSpent) return found;
-      if (found.bytes.length <= HELD_BYTES_MAX) return maybeCopyShort(found);
+      if (found.bytes.length <= HELD_BYTES_MAX) return maybeCopySmall(found);
       found.release?.();
       return readLater(found.bytes.length);
     });
   }
 
-  /** Resolves when there is a share for the caller. It must use it at once. They wait in the order of their calls. */
+  /** Resolves when the caller has budget, which it must use immediately. Callers are served in FIFO order. */
   next(): Promise<void> {
     return this.#clock.turns.next("decompress");
   }

@@ -1,8 +1,8 @@
 /**
- * Makes the batches of a compacted log from those that clients have sent.
+ * Filters the records of a produced batch, to build the batches of a compacted segment.
  *
- * ⛔ They are plain: no producer, no transaction. The markers of transactions are gone there. A consumer that is told of a
- * producer's aborted transaction would drop that producer's committed batches, too.
+ * ⛔ The results have no producer id and are not transactional, because compaction removes transaction markers. A
+ * consumer that learns of a producer's aborted transaction would otherwise drop its committed batches too.
  *
  * @module
  */
@@ -14,26 +14,26 @@ import { compressRecords } from "./codecs.ts";
 import { BATCH_HEADER_BYTES, decodeBatchHeader, finishBatch, makePlain } from "./record_batch.ts";
 import { BatchReader } from "./records.ts";
 
-/** What is left of a batch. */
+/** The result of filtering a batch. */
 export interface FilteredBatch {
   readonly bytes: Uint8Array;
-  /** Its first offset, and the one after its last, counted from the first one of the old batch. */
+  /** The offset range `[start, end)`, relative to the base offset of the original batch. */
   readonly start: number;
   readonly end: number;
-  /** Whether it has all messages of the old one. */
+  /** Whether all messages were retained. */
   readonly isWhole: boolean;
 }
 
-/** Numbers that are noted for each message that stays. */
-const NOTED = 5;
+/** Number of array elements per retained message. */
+const FIELDS_PER_RECORD = 5;
 
 /**
- * Returns a batch of the messages that `stays` chooses; `null`: there are none. Their offsets, times, keys, values and
- * headers are as before, and so is the codec.
+ * Returns a batch with the messages for which `stays` is true, or `null` if there are none. It preserves offsets,
+ * timestamps, keys, values, headers and the codec.
  *
- * ⛔ It begins and ends with a message. Some clients go through offsets at the end of a batch one request at a time.
+ * ⛔ The first and last offsets both have a message. Some clients skip trailing empty offsets one request at a time.
  *
- * @throws {RecordBatchError} It can't be read.
+ * @throws {RecordBatchError} if the batch is unreadable.
  */
 export function filterBatch(
   batch: Uint8Array,
@@ -54,9 +54,9 @@ export function filterBatch(
     );
     maxTimestampMs = Math.max(maxTimestampMs, reader.timestampMs);
   }
-  const recordCount = kept.length / NOTED;
+  const recordCount = kept.length / FIELDS_PER_RECORD;
   if (recordCount === 0) return null;
-  const start = kept[0]!, end = kept.at(-NOTED)! + 1;
+  const start = kept[0]!, end = kept.at(-FIELDS_PER_RECORD)! + 1;
   if (recordCount === header.recordCount) {
     return { bytes: plainBatch(batch, crc32c), start, end, isWhole: true };
   }
@@ -74,7 +74,7 @@ export function filterBatch(
   return { bytes, start, end, isWhole: false };
 }
 
-/** The same batch without its producer. Its records stay as they are, also compressed. Changes the bytes. */
+/** Removes the producer fields from a batch in place. The records are not touched or decompressed. */
 export function plainBatch(batch: Uint8Array, crc32c: Crc32c): Uint8Array {
   const header = decodeBatchHeader(batch);
   if (header.producerId < 0n && !header.isTransactional) return batch;
@@ -83,23 +83,23 @@ export function plainBatch(batch: Uint8Array, crc32c: Crc32c): Uint8Array {
   return batch;
 }
 
-/** Copies records, with offsets that count from the first of them. Their times still count from the batch's base. */
+/** Copies records, and rebases their offset deltas on the first one. Timestamp deltas are unchanged. */
 function recordsOf(source: Uint8Array, kept: readonly number[]): Uint8Array {
   const bodyBytes = (i: number) =>
     kept[i + 2]! - kept[i + 1]! + signedBytes(kept[i]! - kept[0]!) + kept[i + 4]! - kept[i + 3]!;
   let lengthBytes = 0;
-  for (let i = 0; i < kept.length; i += NOTED) {
+  for (let i = 0; i < kept.length; i += FIELDS_PER_RECORD) {
     lengthBytes += signedBytes(bodyBytes(i)) + bodyBytes(i);
   }
   const records = new Uint8Array(lengthBytes);
   let at = 0;
-  for (let i = 0; i < kept.length; i += NOTED) {
+  for (let i = 0; i < kept.length; i += FIELDS_PER_RECORD) {
     at = putSigned(records, at, bodyBytes(i));
     for (let from = kept[i + 1]!; from < kept[i + 2]!; from++) records[at++] = source[from]!;
     at = putSigned(records, at, kept[i]! - kept[0]!);
     records.set(source.subarray(kept[i + 3]!, kept[i + 4]!), at);
     at += kept[i + 4]! - kept[i + 3]!;
   }
-  assertLocal(at === lengthBytes, "the records are as long as computed");
+  assertLocal(at === lengthBytes, "the records must have the computed size");
   return records;
 }

@@ -1,12 +1,12 @@
 /**
- * Stored records as Kafka's consumers get them: batches, one after the other.
+ * Converts log records to the concatenated record batches of a Kafka fetch response.
  *
- * They stay as they are, with their offset and leader epoch written into them. The headers of the storage's records
- * between them are overwritten in place, so there is one piece to send, and no work per message. Long batches needn't even
- * move, if the connection takes many pieces at once.
+ * Each batch gets its base offset and leader epoch, and is otherwise unchanged. Batches are moved in place over the log
+ * record headers between them, which gives one buffer to send with no per-message work. Large batches aren't moved at
+ * all if the connection supports vectored writes.
  *
- * Kafka sends aborted batches to readers of committed messages, too, with a list by which these drop them. Several clients
- * do that wrongly or not at all, so hidden batches are left out here: clients take that for a gap.
+ * Kafka also sends aborted batches to `read_committed` consumers, with a list for filtering them. Several clients
+ * filter incorrectly or not at all, so aborted batches are omitted here. Clients treat that as an offset gap.
  *
  * @module
  */
@@ -16,48 +16,48 @@ import { isAbortMarker } from "./marker.ts";
 import type { StoredRecords } from "./message_reader.ts";
 import { assignBatch, isControlBatch, producerIdOf } from "./record_batch.ts";
 
-/** A shorter batch is moved faster than it is sent as a piece of its own, bytes. */
-const PIECE_BYTES_MIN = 32 * 1024;
+/** Minimum size of a batch that is sent as a separate slice, in bytes. A smaller one is faster to move. */
+const SLICE_BYTES_MIN = 32 * 1024;
 
-/** A client drops this producer's transactional batches from the offset on, up to its next abort marker. */
+/** Tells a client to drop the producer's transactional batches from `firstOffset` up to the next abort marker. */
 export interface AbortedTransaction {
   readonly producerId: bigint;
   readonly firstOffset: number;
 }
 
-/** Batches for a consumer. */
+/** One partition's data in a fetch response. */
 export interface KafkaRecords {
-  /** Pieces with whole batches. None is empty. */
+  /** Non-empty slices that contain complete batches. */
   readonly records: Uint8Array[];
   /**
-   * One for each abort marker among them, and for a hidden batch. ⛔ Each begins at that batch. KafkaJS takes one off the
-   * list for each message: with earlier offsets it would pass a marker before its entry, and drop committed messages.
+   * One entry per abort marker or aborted batch in `records`. ⛔ Each starts at that batch. KafkaJS consumes one entry
+   * per message, so with earlier offsets it would pass a marker before its entry and drop committed messages.
    */
   readonly aborted: AbortedTransaction[];
-  /** There were only hidden batches, so it has the last one of them: without a batch the client would stand still. */
+  /** Whether all batches were aborted. The last one is then included, because a client can't advance without one. */
   readonly isHidden: boolean;
 }
 
 /**
- * Turns stored records into Kafka's batches.
+ * Converts log records to Kafka batches.
  *
- * @param records ⛔ Their bytes are changed: nobody else may use them.
- * @param options.mayBePieces Otherwise there is at most one.
+ * @param records ⛔ Modified in place, so the caller must have exclusive access to the bytes.
+ * @param options.allowsSlices Whether the result may consist of several slices.
  */
 export function kafkaRecordsOf(
   { bytes, firstOffset }: StoredRecords,
   leaderEpoch: number,
-  { mayBePieces = false } = {},
+  { allowsSlices = false } = {},
 ): KafkaRecords {
   const reader = new RecordReader(bytes);
   const aborted: AbortedTransaction[] = [];
   const records: Uint8Array[] = [];
-  /** Batches that were moved together: `bytes[start, end)`. */
+  /** The batches that are contiguous so far are in `bytes[start, end)`. */
   let start = 0, end = 0;
   let hidden: { at: number; end: number; baseOffset: number } | null = null;
   for (let baseOffset = firstOffset; reader.next(); baseOffset += reader.offsets) {
-    // ⛔ Of a blank only what Kafka's clients understand. In place of a gap, which has no bytes, they get nothing: kafka-go
-    // hands each control batch to the application.
+    // ⛔ Send a gap record only if it contains a Kafka batch. Don't synthesize one for an empty gap, because kafka-go
+    // passes every control batch to the application.
     if ((reader.isBatch || reader.isBlank) && reader.start < reader.end) {
       const { start: at } = reader;
       if (reader.isBlank && !isControlBatch(bytes, at)) {
@@ -69,7 +69,7 @@ export function kafkaRecordsOf(
       }
       assignBatch(bytes, { baseOffset, leaderEpoch, at });
       if (start === end) start = end = at;
-      else if (mayBePieces && reader.end - at >= PIECE_BYTES_MIN) {
+      else if (allowsSlices && reader.end - at >= SLICE_BYTES_MIN) {
         records.push(bytes.subarray(start, end));
         start = end = at;
       } else bytes.copyWithin(end, at, reader.end);

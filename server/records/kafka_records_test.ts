@@ -8,7 +8,7 @@ function offsetsIn(piece: Uint8Array): number[] {
   return Array.from(batchesIn(piece), (batch) => decodeBatchHeader(batch).baseOffset);
 }
 
-/** One record for each word: `kept`, `hidden`, `commit` or `abort`, and the producer. They begin at offset 10. */
+/** Builds one record per token (`kept`, `hidden`, `commit` or `abort`, and a producer), starting at offset 10. */
 function sent(...words: string[]) {
   const stored = new RecordBatchBuilder();
   for (const [kind, id] of words.map((word) => word.split(" "))) {
@@ -30,7 +30,7 @@ function sent(...words: string[]) {
   };
 }
 
-Deno.test("kafkaRecordsOf() leaves hidden batches out, and lists each abort at its marker", () => {
+Deno.test("kafkaRecordsOf() omits aborted batches, and lists each abort at its marker", () => {
   assert.deepEqual(
     sent("hidden 1", "hidden 2", "kept 3", "abort 2", "abort 1", "commit 3", "hidden 1"),
     {
@@ -41,7 +41,7 @@ Deno.test("kafkaRecordsOf() leaves hidden batches out, and lists each abort at i
   );
 });
 
-Deno.test("kafkaRecordsOf() lists and sends the last hidden batch if there is no other batch", () => {
+Deno.test("kafkaRecordsOf() lists and sends the last aborted batch if there is no other batch", () => {
   assert.deepEqual(sent("hidden 1", "hidden 2"), {
     offsets: [11],
     aborted: ["2 from 11"],
@@ -49,14 +49,14 @@ Deno.test("kafkaRecordsOf() lists and sends the last hidden batch if there is no
   });
 });
 
-Deno.test("kafkaRecordsOf() begins a piece at each long batch, if there may be pieces", () => {
+Deno.test("kafkaRecordsOf() starts a new slice at each large batch, if slices are allowed", () => {
   const stored = new RecordBatchBuilder();
   for (const [index, length] of [40_000, 5, 40_000, 40_000, 5, 5].entries()) {
     const batch = producedBatch({ values: [`${index}`.repeat(length)] });
     stored.addBatch(batch, { messages: 1, timestampMs: 0 });
   }
-  const [whole, pieces] = [false, true].map((mayBePieces) =>
-    kafkaRecordsOf({ bytes: stored.copy().bytes, firstOffset: 0 }, 1, { mayBePieces }).records
+  const [whole, pieces] = [false, true].map((allowsSlices) =>
+    kafkaRecordsOf({ bytes: stored.copy().bytes, firstOffset: 0 }, 1, { allowsSlices }).records
   );
   assert.deepEqual(whole!.map(offsetsIn), [[0, 1, 2, 3, 4, 5]]);
   assert.deepEqual(pieces!.map(offsetsIn), [[0, 1], [2], [3, 4, 5]]);

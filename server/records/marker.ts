@@ -1,10 +1,11 @@
 /**
- * The marker that ends a transaction in a partition: a control batch with one message. Kafka's consumers need it.
+ * The transaction marker: a control batch with one record, which ends a transaction in a partition. Kafka consumers
+ * require it.
  *
- * | field | bytes | |
- * | ----- | ----- | - |
- * | key | 2, 2 | version 0; 0 abort, 1 commit |
- * | value | 2, 4 | version 0; the coordinator's epoch |
+ * | field | bytes | content |
+ * | ----- | ----- | ------- |
+ * | key | 2, 2 | version (0); type (0 abort, 1 commit) |
+ * | value | 2, 4 | version (0); coordinator epoch |
  *
  * @module
  */
@@ -15,11 +16,11 @@ import { coordinatorEpochOf, type TransactionEnd } from "../common/mod.ts";
 import { BatchWriter } from "./batch_writer.ts";
 import { BATCH_HEADER_BYTES } from "./record_batch.ts";
 
-/** Before the key are five fields of one byte: length, attributes, time, offset, and the key's length. */
+/** Five one-byte fields precede the key: length, attributes, timestamp delta, offset delta and key length. */
 const IS_COMMIT_AT = BATCH_HEADER_BYTES + 5 + 3;
 const RECORD_BYTES = 17;
 
-/** Returns the marker of a transaction. */
+/** Encodes a transaction marker. */
 export function encodeMarker(
   end: Pick<TransactionEnd, "isCommit" | "producerEpoch" | "producerId" | "transaction">,
   { crc32c, leaderEpoch, ...place }: {
@@ -44,7 +45,7 @@ export function encodeMarker(
   return writer.finish({ crc32c, leaderEpoch, producer });
 }
 
-/** Whether the marker that begins at `at`, written by {@link encodeMarker}, aborts its transaction. */
+/** Whether the marker at position `at`, written by {@link encodeMarker}, is an abort marker. */
 export function isAbortMarker(bytes: Uint8Array, at: number): boolean {
   return bytes[at + IS_COMMIT_AT] === 0;
 }

@@ -1,5 +1,5 @@
 /**
- * A message, whoever wrote it and in whichever protocol.
+ * The protocol-independent representation of a message.
  *
  * @module
  */
@@ -10,13 +10,13 @@ export type { MessageHeader };
 
 /** Timestamp of a message that has none. */
 export const NO_TIMESTAMP = -1;
-/** What limits count for a message besides its key, value and headers, bytes. */
+/** Bytes that size limits add per message to its key, value and headers. */
 export const MESSAGE_OVERHEAD_BYTES = 20;
 
-/** A message as all protocols see it. */
+/** A message, as all protocols use it. */
 export interface Message {
   readonly offset: number;
-  /** Milliseconds since 1970, or {@link NO_TIMESTAMP}. */
+  /** Milliseconds since the Unix epoch, or {@link NO_TIMESTAMP}. */
   readonly timestampMs: number;
   readonly key: Uint8Array | null;
   readonly value: Uint8Array | null;

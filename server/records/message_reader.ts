@@ -1,8 +1,8 @@
 /**
- * Reads single messages from stored records, whatever kind of record holds them.
+ * Reads individual messages from log records of any kind.
  *
- * A batch that can't be unpacked is skipped, or what is left of it: one client's broken batch must not keep others from
- * the messages behind it.
+ * If a batch can't be decoded, its remaining messages are skipped. One client's corrupt batch must not block consumers
+ * from reading later messages.
  *
  * @module
  */
@@ -25,47 +25,47 @@ import {
 import { BatchReader } from "./records.ts";
 import { type DecompressionBudget, ELEMENT_BYTES } from "./decompression_budget.ts";
 
-/** Records as a log has them. Control records among them are skipped. */
+/** Encoded log records. Readers skip the control records among them. */
 export interface StoredRecords {
   readonly bytes: Uint8Array;
-  /** Offset of the first message in them. */
+  /** Offset of the first message. */
   readonly firstOffset: number;
 }
 
-/** How to read messages. */
+/** Options of a {@link MessageReader}. */
 export interface MessageReaderOptions {
-  /** The first message that is wanted. It may lie inside a batch. Default: the first of all. */
+  /** The offset to start at, which may be inside a batch. Default: the first message. */
   readonly offset?: number;
-  /** Passes over batches that say that all their messages are older, milliseconds since 1970. */
+  /** Skips batches whose maximum timestamp is before this time, in milliseconds since the Unix epoch. */
   readonly sinceMs?: number;
-  /** Called with the number of messages that were skipped because they can't be read, and the offset of the first. */
+  /** Called with the number of unreadable messages that were skipped, and the offset of the first. */
   readonly onUnreadable?: ((messages: number, firstOffset: number) => void) | undefined;
-  /** The node's. If its share is used up, the reader ends before the next batch. */
-  readonly unpacking?: DecompressionBudget | undefined;
+  /** The node's decompression budget. When it is spent, the reader stops before the next batch. */
+  readonly decompression?: DecompressionBudget | undefined;
 }
 
-/** A header as an object, with its texts, costs as much as so many that are only copied. */
+/** Cost of decoding a header into an object, relative to copying it. */
 const OBJECT_COST = 16;
 const NO_HEADERS: readonly MessageHeader[] = Object.freeze<MessageHeader[]>([]);
 
-/** Goes through messages without an object for each: `while (reader.next()) use(reader.bytes, reader.start, reader.end)`. */
+/** An allocation-free cursor over messages: `while (reader.next()) use(reader.bytes, reader.start, reader.end)`. */
 export class MessageReader {
   /** Offset of the current message. */
   offset = -1;
-  /** Whether the reader has ended before a batch, which must wait for `DecompressionBudget.next()`. */
+  /** Whether the reader stopped early because the next batch must wait for `DecompressionBudget.next()`. */
   isCut = false;
-  /** Holds the current message's value. Changes from message to message. */
+  /** The buffer that contains the current message's value. It may change with each message. */
   bytes: Uint8Array;
-  /** Where the value starts in `bytes`. */
+  /** Start of the value in `bytes`. */
   start = 0;
-  /** Where it ends. A value of `null` has no bytes. */
+  /** End of the value in `bytes`. A `null` value is empty. */
   end = 0;
   readonly #records: RecordReader;
   readonly #options: MessageReaderOptions;
   readonly #fromOffset: number;
-  /** The batch that holds the current message. */
+  /** The batch that contains the current message. */
   #batch: BatchReader | null = null;
-  /** Offset after the messages of the current record. */
+  /** The offset after the last message of the current log record. */
   #recordEndOffset: number;
   /** Offset of the first message in `#batch`. */
   #batchOffset = 0;
@@ -83,7 +83,7 @@ export class MessageReader {
     return this.#recordEndOffset;
   }
 
-  /** Milliseconds since 1970, or -1. */
+  /** The current message's timestamp, in milliseconds since the Unix epoch, or -1. */
   get timestampMs(): number {
     return this.#batch?.timestampMs ?? NO_TIMESTAMP;
   }
@@ -97,7 +97,7 @@ export class MessageReader {
     return (this.#batch?.headerCount ?? 0) > 0;
   }
 
-  /** Moves to the next message; false at the end. */
+  /** Advances to the next message. Returns false at the end. */
   next(): boolean {
     while (!this.#nextInBatch()) {
       if (this.isCut || !this.#records.next()) return false;
@@ -105,13 +105,13 @@ export class MessageReader {
       const offset = this.#recordEndOffset;
       this.#recordEndOffset += offsets;
       if (this.#recordEndOffset <= this.#fromOffset || offsets === 0 || isBlank) continue;
-      const { sinceMs, unpacking } = this.#options;
+      const { sinceMs, decompression } = this.#options;
       if (isBatch && sinceMs !== undefined && maxTimestampOf(this.#records.payload()) < sinceMs) {
         continue;
       }
       if (isBatch) {
-        this.isCut = unpacking?.mustWait(end - start) === true &&
-          !unpacking.mayPass(workBytesMaxOf(this.#records.payload()));
+        this.isCut = decompression?.mustWait(end - start) === true &&
+          !decompression.mayPass(workBytesMaxOf(this.#records.payload()));
         if (this.isCut) this.#recordEndOffset = Math.max(offset, this.#fromOffset);
         else this.#openBatch(offset);
         continue;
@@ -125,42 +125,42 @@ export class MessageReader {
     return true;
   }
 
-  /** Size of the current message as limits count it: its bytes, and more for each header. */
+  /** The size of the current message for limits: its bytes, plus an overhead per message and header. */
   get sizeBytes(): number {
     return this.#batch?.sizeBytes ?? MESSAGE_OVERHEAD_BYTES + this.end - this.start;
   }
 
-  /** The current message, with views of its bytes. */
+  /** Returns the current message. Its byte fields are views. */
   message(): Message {
     const { offset } = this;
     if (this.#batch !== null) {
-      this.#options.unpacking?.spend(0, OBJECT_COST * this.#batch.headerCount);
+      this.#options.decompression?.spend(0, OBJECT_COST * this.#batch.headerCount);
       return this.#batch.message(offset);
     }
     const value = this.bytes.subarray(this.start, this.end);
     return { offset, timestampMs: this.timestampMs, key: null, value, headers: NO_HEADERS };
   }
 
-  /** The fields of the current message, as views: key, value, and name and value of each header. */
+  /** Returns views of the current message's key and value, followed by the name and value of each header. */
   fields(): (Uint8Array | null)[] {
     if (this.#batch === null) return [null, this.bytes.subarray(this.start, this.end)];
-    this.#options.unpacking?.spend(0, this.#batch.headerCount);
+    this.#options.decompression?.spend(0, this.#batch.headerCount);
     return this.#batch.fields();
   }
 
   #openBatch(offset: number): void {
     this.offset = offset - 1;
     this.#batchOffset = offset;
-    const { unpacking } = this.#options;
-    const startMs = unpacking?.nowMs();
+    const { decompression } = this.#options;
+    const startMs = decompression?.nowMs();
     try {
       const batch = new BatchReader(this.#records.payload());
       const workBytes = batch.bytes.length + ELEMENT_BYTES * batch.header.recordCount;
-      unpacking?.spendSince(startMs!, workBytes);
+      decompression?.spendSince(startMs!, workBytes);
       this.#batch = batch;
       this.bytes = batch.bytes;
     } catch (error) {
-      unpacking?.spendSince(startMs!);
+      decompression?.spendSince(startMs!);
       this.#skipBatch(error);
     }
   }
@@ -183,30 +183,30 @@ export class MessageReader {
     return false;
   }
 
-  /** Skips the rest of the batch after the current message. */
+  /** Skips the remainder of a corrupt batch. */
   #skipBatch(error: unknown): void {
     if (!(error instanceof RecordBatchError)) throw error;
     this.#batch = null;
     const firstOffset = Math.max(this.offset + 1, this.#fromOffset);
     const messages = this.#recordEndOffset - firstOffset;
-    const { onUnreadable, unpacking } = this.#options;
+    const { onUnreadable, decompression } = this.#options;
     onUnreadable?.(messages, firstOffset);
-    if (unpacking !== undefined) unpacking.unreadable += messages;
+    if (decompression !== undefined) decompression.unreadable += messages;
   }
 }
 
-/** Upper bound for the work of opening a batch, in bytes. */
+/** Returns an upper bound for the cost of opening a batch, in bytes. */
 function workBytesMaxOf(batch: Uint8Array): number {
   try {
     const codec = codecOf(batch), records = batch.subarray(BATCH_HEADER_BYTES);
     const bytes = codec === "none" ? records.length : decompressedBytesMaxOf(codec, records);
     return bytes + ELEMENT_BYTES * recordCountOf(batch);
   } catch {
-    return Infinity; // The batch is damaged. Opening it reports that.
+    return Infinity; // The batch is corrupt, which is reported when it is opened.
   }
 }
 
-/** Iterates over messages. Their bytes are views. */
+/** Iterates over messages. Their byte fields are views. */
 export function* messagesOf(
   records: StoredRecords,
   options?: MessageReaderOptions,

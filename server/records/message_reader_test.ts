@@ -32,7 +32,7 @@ const anyStored: fc.Arbitrary<Stored[]> = fc.array(fc.record({
   messages: fc.array(message, { minLength: 1, maxLength: 4 }),
 }));
 
-/** Stores records, and returns them with the messages that readers should find. */
+/** Encodes log records, and returns them with the expected messages. */
 function store(
   stored: readonly Stored[],
 ): { bytes: Uint8Array; expected: Message[]; corrupt: number[]; end: number } {
@@ -52,13 +52,13 @@ function store(
     }
     if (kind === "entry") expected.push({ offset, timestampMs: -1, ...plain });
     if (kind === "batch" || kind === "corrupt") {
-      // As from a producer: it counts from 0.
+      // A producer's batch has base offset 0.
       const batch = encodeBatch(
         messages.map((each, index) => ({ ...each, offset: index })),
         options,
       );
       if (kind === "corrupt") {
-        batch[21 + 1] = 1; // It says that it is compressed.
+        batch[21 + 1] = 1; // Mark the batch as compressed.
         corrupt.push(...messages.map((_, index) => offset + index));
       }
       if (kind === "batch") {
@@ -79,7 +79,7 @@ function store(
   return { bytes: records.copy().bytes, expected, corrupt, end: offset };
 }
 
-Deno.test("messagesOf() reads messages of all kinds from any offset on, and counts what is corrupt", () => {
+Deno.test("messagesOf() reads all kinds of messages from any offset, and counts corrupt ones", () => {
   fc.assert(fc.property(anyStored, fc.nat(20), (stored, skip) => {
     const { bytes, corrupt, expected } = store(stored);
     const offset = FIRST_OFFSET + skip;
@@ -94,7 +94,7 @@ Deno.test("messagesOf() reads messages of all kinds from any offset on, and coun
   }));
 });
 
-Deno.test("encodeValues() packs everything that can be read, run by run, within its limits", () => {
+Deno.test("encodeValues() encodes all readable values in consecutive ranges, within its limits", () => {
   const limits = fc.record({
     count: fc.integer({ min: 1, max: 9 }),
     maxBytes: fc.nat(200),
@@ -123,7 +123,7 @@ Deno.test("encodeValues() packs everything that can be read, run by run, within 
   }));
 });
 
-Deno.test("encodeValues() needs no new memory for what text clients sent", () => {
+Deno.test("encodeValues() doesn't allocate for messages from text clients", () => {
   const messages = Array.from({ length: 3 }, () => ({
     timestampMs: 1,
     key: null,
@@ -138,7 +138,7 @@ Deno.test("encodeValues() needs no new memory for what text clients sent", () =>
   assert.equal(encodeValues({ bytes, firstOffset: 0 }, limits).bytes.buffer, bytes.buffer);
 });
 
-Deno.test("kafkaRecordsOf() gives Kafka's consumers the same messages", () => {
+Deno.test("kafkaRecordsOf() returns the same messages to Kafka consumers", () => {
   fc.assert(fc.property(anyStored, (stored) => {
     const { bytes, expected } = store(
       stored.filter(({ kind }) => kind !== "corrupt" && kind !== "entry"),
@@ -155,7 +155,7 @@ Deno.test("kafkaRecordsOf() gives Kafka's consumers the same messages", () => {
   }));
 });
 
-Deno.test("kafkaRecordsOf() moves batches together without new memory", () => {
+Deno.test("kafkaRecordsOf() concatenates batches in place", () => {
   const values = [{ timestampMs: 1, key: null, value: new Uint8Array(9), headers: [] }];
   const { bytes } = store([
     { kind: "batch", messages: values },

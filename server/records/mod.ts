@@ -1,20 +1,19 @@
 /**
- * Messages and the batches that hold them. This is the only part that looks inside a record batch; everywhere else it
- * is bytes that are stored and served as they came.
+ * Messages and record batches. Only this module parses the contents of a batch. All others store and serve batches as
+ * opaque bytes.
  *
- * - `message.ts` is what a message is, in all protocols.
- * - `record_batch.ts` has the header of a batch: read, checked, and given its offset.
- * - `records.ts` reads the messages in it, which `codecs.ts` unpacks. `batch_writer.ts` makes a batch of messages.
- * - `message_reader.ts` reads messages from stored records of all kinds, for HTTP, queues and tools.
- * - `packed_values.ts` packs their values for `GET`.
- * - `batch_validation.ts` refuses what no reader could read, `decompressed_size.ts` tells how much a batch unpacks to.
- * - `decompression_budget.ts` shares that work between all that the node does.
- * - `filtered_batch.ts` makes a batch of the messages that compaction keeps, or that a worker takes.
- * - `kafka_records.ts` makes batches of them for Kafka's consumers, `committed_batches.ts` for HTTP. `marker.ts` is the batch that ends a transaction.
+ * - Formats: `record_batch.ts` (batch header), `records.ts` (records), `marker.ts` (transaction marker) and
+ *   `codecs.ts` (compression). `message.ts` is the protocol-independent message type.
+ * - Writing: `batch_writer.ts` encodes any messages, and `value_batches.ts` is the fast path for `PUT`.
+ *   `filtered_batch.ts` builds a batch from the messages that compaction retains or a worker acquires.
+ * - Reading: `message_reader.ts` iterates over messages. `kafka_records.ts` builds responses for Kafka consumers,
+ *   `committed_batches.ts` for HTTP, and `packed_values.ts` for `GET`.
+ * - Limits: `batch_validation.ts` rejects unreadable batches, `decompressed_size.ts` estimates decompressed sizes, and
+ *   `decompression_budget.ts` bounds the CPU time for decompression.
  *
- * Whatever bytes arrive, the result is messages or a typed error.
+ * Any input results in either messages or a typed error.
  *
- * Uses `world/`, the record format of `storage/`, `client/wire/`, and `common/`.
+ * Uses `world/`, the record format of `storage/`, `client/wire/`, and `server/common/`.
  *
  * @module
  */

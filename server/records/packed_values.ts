@@ -1,5 +1,5 @@
 /**
- * Stored messages as `GET` returns them: the values of adjacent messages, packed.
+ * Encodes the values of consecutive messages for a `GET` response.
  *
  * @module
  */
@@ -9,32 +9,32 @@ import { RECORD_HEADER_BYTES, RecordBatchBuilder, RecordReader } from "../../sto
 import { MessageReader, type MessageReaderOptions, type StoredRecords } from "./message_reader.ts";
 import { BATCH_HEADER_BYTES, codecOf, recordCountOf } from "./record_batch.ts";
 
-/** Which values to pack. */
+/** The range of values to encode. */
 export interface ValueRange extends MessageReaderOptions {
   readonly offset: number;
   readonly count: number;
-  /** At least one value is packed if there is one, even if it is longer. */
+  /** Maximum size of the result. The first value is always included, even if it is larger. */
   readonly maxBytes: number;
 }
 
-/** The values of adjacent messages. */
+/** The encoded values of consecutive messages. */
 export interface PackedValues {
   readonly bytes: Uint8Array;
   readonly count: number;
-  /** Offset of the first one. Without any, the offset after everything that was skipped. */
+  /** Offset of the first value. If there is none, the offset after all skipped records. */
   readonly firstOffset: number;
-  /** There are none, since a batch must wait for `DecompressionBudget.next()`. Go on from `firstOffset` then. */
+  /** Whether the result is empty because the caller must wait for `DecompressionBudget.next()`, then retry. */
   readonly mustWait: boolean;
 }
 
 /**
- * Packs the values of messages from an offset on. Ends where messages are missing, and may end where a batch is
- * compressed: call it again for those that follow.
+ * Encodes message values, starting at an offset. Stops at an offset gap, and may stop at a compressed batch. Call it
+ * again for the following messages.
  *
- * @param records ⛔ Their bytes are changed.
+ * @param records ⛔ Modified in place.
  */
 export function encodeValues(records: StoredRecords, wanted: ValueRange): PackedValues {
-  const packed = packPlain(records, wanted);
+  const packed = encodeInPlace(records, wanted);
   if (packed.count > 0) return packed;
   const reader = new MessageReader(records, wanted);
   const values = new RecordBatchBuilder(0);
@@ -51,10 +51,10 @@ export function encodeValues(records: StoredRecords, wanted: ValueRange): Packed
 }
 
 /**
- * Packs the messages of plain batches that have only a value, as text clients send them. Ends before any other. They
- * take less room than before, so they stay in their buffer.
+ * The fast path for uncompressed messages without key and headers, as text clients produce them. Stops at any other
+ * message. The output is smaller than the input, so it is written in place.
  */
-function packPlain({ bytes, firstOffset }: StoredRecords, wanted: ValueRange): PackedValues {
+function encodeInPlace({ bytes, firstOffset }: StoredRecords, wanted: ValueRange): PackedValues {
   const { count: countMax, maxBytes, offset: requestedOffset } = wanted;
   const records = new RecordReader(bytes);
   let start = 0, to = 0, count = 0, first = -1;
@@ -65,18 +65,18 @@ function packPlain({ bytes, firstOffset }: StoredRecords, wanted: ValueRange): P
     offset += records.offsets;
     if (records.isControl || offset <= requestedOffset) continue;
     if (records.isBlank) {
-      // Text clients get adjacent messages.
+      // Text clients require consecutive offsets.
       if (count > 0) break;
       continue;
     }
     if (!records.isBatch) break;
     const batch = records.payload();
-    // Compaction may have removed some of its messages.
+    // Compaction may have removed messages from the batch.
     if (codecOf(batch) !== "none" || recordCountOf(batch) !== positions) break;
     let at = records.start + BATCH_HEADER_BYTES;
     if (count === 0) start = to = at;
     for (let message = offset - positions; message < offset; message++) {
-      // The length of the message, up to its value, is in a number of one to five bytes.
+      // The record starts with its length, a varint of one to five bytes.
       let byte = bytes[at++]!, rest = byte & 127;
       for (let shift = 7; byte >= 128 && shift < 35; shift += 7) {
         byte = bytes[at++]!;
@@ -84,8 +84,8 @@ function packPlain({ bytes, firstOffset }: StoredRecords, wanted: ValueRange): P
       }
       const next = at + (rest >>> 1);
       at++; // the attributes
-      while (bytes[at++]! >= 128); // its time
-      while (bytes[at++]! >= 128); // its offset
+      while (bytes[at++]! >= 128); // the timestamp delta
+      while (bytes[at++]! >= 128); // the offset delta
       const hasKey = bytes[at++] !== 1;
       byte = bytes[at++]!;
       rest = byte & 127;

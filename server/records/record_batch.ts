@@ -1,23 +1,23 @@
 /**
- * The header of a record batch (message format 2), the unit that producers send and that is stored and served as it
- * came.
+ * The header of a record batch (Kafka message format v2). A batch is the unit that producers send, and it is stored and
+ * served unchanged.
  *
  * | at | field                  | bytes | notes                                                              |
  * | -- | ---------------------- | ----- | ------------------------------------------------------------------ |
  * | 0  | base offset            | 8     | assigned by the broker                                             |
- * | 8  | length                 | 4     | of what follows                                                    |
- * | 12 | partition leader epoch | 4     | assigned by the leader. Before that: see {@link setWriterTag}      |
- * | 16 | magic                  | 1     | the format: 2. Older formats have theirs at the same place         |
- * | 17 | CRC-32C                | 4     | of what follows                                                    |
- * | 21 | attributes             | 2     | bits 0–2 codec, 3 broker's time, 4 transactional, 5 control        |
+ * | 8  | length                 | 4     | size of the following fields                                       |
+ * | 12 | partition leader epoch | 4     | assigned by the leader; until then, see {@link setWriterTag}       |
+ * | 16 | magic                  | 1     | format version: 2. Older formats have it at the same position      |
+ * | 17 | CRC-32C                | 4     | covers the following fields                                        |
+ * | 21 | attributes             | 2     | bits 0–2 codec, 3 log append time, 4 transactional, 5 control      |
  * | 23 | last offset delta      | 4     |                                                                    |
- * | 27 | base timestamp         | 8     | milliseconds since 1970                                            |
+ * | 27 | base timestamp         | 8     | milliseconds since the Unix epoch                                  |
  * | 35 | max timestamp          | 8     |                                                                    |
  * | 43 | producer id            | 8     | -1: not idempotent                                                 |
  * | 51 | producer epoch         | 2     |                                                                    |
  * | 53 | base sequence          | 4     |                                                                    |
  * | 57 | record count           | 4     |                                                                    |
- * | 61 | records                |       | compressed if the attributes name a codec (records.ts)             |
+ * | 61 | records                |       | compressed if the attributes specify a codec (records.ts)          |
  *
  * @module
  */
@@ -36,9 +36,9 @@ import {
 import { BATCH_MESSAGES_MAX, type Crc32c } from "../../storage/mod.ts";
 import { RejectedError } from "../common/mod.ts";
 
-/** The bytes before a batch's records. */
+/** Size of the batch header. */
 export const BATCH_HEADER_BYTES = 61;
-/** The bytes that a batch's length doesn't count: base offset and length. */
+/** Size of the base offset and length fields, which the length field excludes. */
 const LENGTH_END = 12;
 const MAGIC_AT = 16;
 const MAGIC = 2;
@@ -52,30 +52,36 @@ const BASE_TIMESTAMP_AT = 27;
 const MAX_TIMESTAMP_AT = 35;
 const PRODUCER_ID_AT = 43;
 const RECORD_COUNT_AT = 57;
-/** The fewest bytes of a record: seven fields of one byte. */
+/** Minimum size of a record: seven one-byte fields. */
 const RECORD_BYTES_MIN = 7;
-/** ⛔ Headers of one message. The memory for one is many times its bytes, so the size of a request is no bound. */
+/** ⛔ Maximum headers per message. A decoded header is many times its encoded size, so request size is no bound. */
 const HEADERS_MAX = 10_000;
 /**
- * Headers of all messages in a batch. ⛔ A few kilobytes can unpack to many millions. Producers that fill 16 MiB with messages
- * of ten headers don't reach this.
+ * Maximum number of headers per batch. ⛔ A few kilobytes can decompress to millions of headers. A producer that fills
+ * 16 MiB with messages of ten headers stays below this limit.
  */
 const BATCH_HEADERS_MAX = 1_000_000;
 
-/** The codecs, by their number in the attributes. */
+/**
+ * The producer epoch of the batches that queues write: dead letters and redriven copies. ⛔ O2: clients must not use it.
+ * Otherwise a producer could hide a message from queues, or make a dead letter look like a duplicate.
+ */
+export const SERVER_EPOCH = 32_767;
+
+/** The compression codecs, indexed by their id in the attributes. */
 export const CODECS = ["none", "gzip", "snappy", "lz4", "zstd"] as const;
 
-/** How a batch's records are compressed. */
+/** The compression codec of a batch. */
 export type Codec = typeof CODECS[number];
 
-/** What a batch says of itself. */
+/** A decoded batch header. */
 export interface BatchHeader {
   readonly baseOffset: number;
-  /** Of the whole batch, with its header. */
+  /** Size of the entire batch, including the header. */
   readonly lengthBytes: number;
   readonly leaderEpoch: number;
   readonly codec: Codec;
-  /** All records have `maxTimestampMs`, the time when the broker appended them. */
+  /** Whether the timestamp type is log append time. All records then have the timestamp `maxTimestampMs`. */
   readonly hasAppendTime: boolean;
   readonly isTransactional: boolean;
   readonly isControl: boolean;
@@ -89,7 +95,7 @@ export interface BatchHeader {
   readonly recordCount: number;
 }
 
-/** What is wrong with a batch, by the names that Kafka's documentation uses. */
+/** The Kafka error names for an invalid batch. */
 export type BatchProblem =
   | "CORRUPT_MESSAGE"
   | "INVALID_RECORD"
@@ -97,11 +103,11 @@ export type BatchProblem =
   | "MESSAGE_TOO_LARGE"
   | "UNSUPPORTED_COMPRESSION_TYPE";
 
-/** A batch that is refused. */
+/** A batch was rejected as invalid. */
 export class RecordBatchError extends RejectedError {
   override readonly name = "RecordBatchError";
   readonly code: BatchProblem;
-  /** Which messages of the batch are to blame, counted from 0. */
+  /** The zero-based indexes of the offending records. */
   readonly messages: readonly number[];
 
   constructor(code: BatchProblem, message: string, messages: readonly number[] = [0]) {
@@ -112,29 +118,29 @@ export class RecordBatchError extends RejectedError {
 }
 
 /**
- * Reads the header of the batch that begins at `at`. More may follow the batch.
+ * Decodes the header of the batch at position `at`. Other data may follow the batch.
  *
- * @throws {RecordBatchError} It is not a batch of format 2, or its end is missing.
+ * @throws {RecordBatchError} if the batch is truncated or is not in format v2.
  */
 export function decodeBatchHeader(bytes: Uint8Array, at = 0): BatchHeader {
   const available = bytes.length - at;
-  if (available <= MAGIC_AT) throw cutShort(BATCH_HEADER_BYTES, available);
+  if (available <= MAGIC_AT) throw truncatedError(BATCH_HEADER_BYTES, available);
   const magic = bytes[at + MAGIC_AT]! << 24 >> 24;
   if (magic !== MAGIC) {
     throw new RecordBatchError(
       "INVALID_RECORD",
-      `The message format is ${magic}, and only ${MAGIC} is supported: use a client from 2017 or later.`,
+      `Unsupported message format v${magic}: only v${MAGIC} is supported. Use a client from 2017 or later.`,
     );
   }
   const lengthBytes = LENGTH_END + getInt32(bytes, at + 8);
   if (lengthBytes < BATCH_HEADER_BYTES) {
-    throw new RecordBatchError("CORRUPT_MESSAGE", `The batch's length is ${lengthBytes} bytes.`);
+    throw new RecordBatchError("CORRUPT_MESSAGE", `Invalid batch size of ${lengthBytes} bytes.`);
   }
-  if (lengthBytes > available) throw cutShort(lengthBytes, available);
+  if (lengthBytes > available) throw truncatedError(lengthBytes, available);
   const attributes = getInt16(bytes, at + CRC_BEGIN);
   const codec = CODECS[attributes & 7];
   if (codec === undefined) {
-    const message = `There is no compression type ${attributes & 7}.`;
+    const message = `Unknown compression type ${attributes & 7}.`;
     throw new RecordBatchError("UNSUPPORTED_COMPRESSION_TYPE", message);
   }
   return {
@@ -155,69 +161,69 @@ export function decodeBatchHeader(bytes: Uint8Array, at = 0): BatchHeader {
   };
 }
 
-/** Whether the batch that begins at `at` has a sequence number: a producer's id isn't negative. Reads one byte. */
+/** Whether the batch at `at` has a producer id, and therefore a sequence number. Reads one byte. */
 export function isSequencedBatch(bytes: Uint8Array, at: number): boolean {
   return bytes[at + PRODUCER_ID_AT]! < 0x80;
 }
 
-/** Whether the batch that begins at `at` is part of a transaction, or its marker. Reads one byte. */
+/** Whether the batch at `at` is transactional, which includes markers. Reads one byte. */
 export function isTransactionalBatch(bytes: Uint8Array, at: number): boolean {
   return (bytes[at + CODEC_AT]! & TRANSACTIONAL_BIT) !== 0;
 }
 
-/** Whether the batch that begins at `at` is a marker. Reads one byte. */
+/** Whether the batch at `at` is a control batch, that is, a transaction marker. Reads one byte. */
 export function isControlBatch(bytes: Uint8Array, at: number): boolean {
   return (bytes[at + CODEC_AT]! & CONTROL_BIT) !== 0;
 }
 
-/** The producer of the batch that begins at `at`. */
+/** Returns the producer id of the batch at `at`. */
 export function producerIdOf(bytes: Uint8Array, at: number): bigint {
   return producerIdAt(bytes, at + PRODUCER_ID_AT);
 }
 
-/** How the records of a batch are compressed that was checked. */
+/** Returns the codec of a validated batch. */
 export function codecOf(batch: Uint8Array): Codec {
   return CODECS[batch[CODEC_AT]! & 7]!;
 }
 
 /**
- * Tells the partition's leader whose batch this is: its producer is part of that user's share. The tag travels in the field
- * of the leader epoch, which the checksum doesn't cover and the leader overwrites.
+ * Tags a batch with its user, so that the partition leader can charge the producer to that user's fair share. The tag
+ * uses the leader epoch field, which the checksum doesn't cover and the leader overwrites.
  *
- * @param tag A signed 32-bit number; 0: nobody's.
+ * @param tag A signed 32-bit integer, or 0 for no user.
  */
 export function setWriterTag(batch: Uint8Array, tag: number): void {
   putInt32(batch, LENGTH_END, tag);
 }
 
-/** Names the codec in the header of a batch. Compute its checksum after that. */
+/** Sets the codec in a batch header. The caller must recompute the checksum. */
 export function setCodec(batch: Uint8Array, codec: Codec): void {
   batch[CODEC_AT] = batch[CODEC_AT]! & ~7 | CODECS.indexOf(codec);
 }
 
-/** The number of messages in a batch that was checked. */
+/** Returns the record count of a validated batch. */
 export function recordCountOf(batch: Uint8Array): number {
   return getInt32(batch, RECORD_COUNT_AT);
 }
 
-/** The largest timestamp in a batch that was checked, milliseconds since 1970. */
+/** Returns the maximum timestamp of a validated batch, in milliseconds since the Unix epoch. */
 export function maxTimestampOf(batch: Uint8Array): number {
   return getInt64(batch, MAX_TIMESTAMP_AT);
 }
 
-/** The timestamp of the first message in a batch that was checked. Others are rarely earlier. */
+/** Returns the timestamp of the first record of a validated batch. It is usually, but not always, the minimum. */
 export function firstTimestampOf(batch: Uint8Array): number {
   return getInt64(batch, BASE_TIMESTAMP_AT);
 }
 
-/** A BigInt costs more than the other fields together, and many producers have no id. */
+/** Avoids allocating a BigInt for a batch without a producer id. That costs more than all other fields together. */
 function producerIdAt(bytes: Uint8Array, at: number): bigint {
   const high = getInt32(bytes, at), low = getInt32(bytes, at + 4);
   if (high === -1 && low === -1) return NO_PRODUCER.producerId;
   return BigInt.asIntN(64, BigInt(high) << 32n | BigInt(wrapU32(low)));
 }
 
-/** Divides batches that stand side by side, as consumers get them. Yields views. @throws {RecordBatchError} */
+/** Splits concatenated batches, as in a fetch response. Yields views. @throws {RecordBatchError} */
 export function* batchesIn(bytes: Uint8Array): Generator<Uint8Array, void, undefined> {
   for (let at = 0; at < bytes.length;) {
     const end = at + decodeBatchHeader(bytes, at).lengthBytes;
@@ -226,92 +232,97 @@ export function* batchesIn(bytes: Uint8Array): Generator<Uint8Array, void, undef
   }
 }
 
-function cutShort(expected: number, available: number): RecordBatchError {
+function truncatedError(expected: number, available: number): RecordBatchError {
   return new RecordBatchError(
     "CORRUPT_MESSAGE",
-    `The batch has ${available} bytes, and should have ${expected}.`,
+    `The batch is truncated: expected ${expected} bytes, got ${available}.`,
   );
 }
 
 /**
- * Checks what a producer sent for one partition: exactly one batch, intact, with a header that doesn't contradict
- * itself. Looks at no record.
+ * Validates a producer's data for one partition. It must be exactly one batch, with a correct checksum and a consistent
+ * header. The records are not parsed.
  *
  * @throws {RecordBatchError}
  */
 export function checkProducedBatch(records: Uint8Array, crc32c: Crc32c): BatchHeader {
   const header = decodeBatchHeader(records);
   if (header.lengthBytes < records.length) {
-    throw new RecordBatchError("INVALID_RECORD", "A partition gets one batch in a request.");
+    const message = "A produce request must contain exactly one batch per partition.";
+    throw new RecordBatchError("INVALID_RECORD", message);
   }
   const expected = wrapU32(getInt32(records, CRC_AT));
   const actual = crc32c(records, CRC_BEGIN, records.length, 0);
   if (actual !== expected) {
-    const message = `The batch's checksum is ${actual}, and should be ${expected}.`;
+    const message = `Batch checksum mismatch: stored ${expected}, computed ${actual}.`;
     throw new RecordBatchError("CORRUPT_MESSAGE", message);
   }
   if (header.recordCount > BATCH_MESSAGES_MAX) {
-    // Clients that know this code send the messages in smaller batches.
-    const message = `The batch has ${header.recordCount} records, more than ${BATCH_MESSAGES_MAX}.`;
+    // On this error code, clients split the batch and retry.
+    const message =
+      `The batch has ${header.recordCount} records, which exceeds the limit of ${BATCH_MESSAGES_MAX}.`;
     throw new RecordBatchError("MESSAGE_TOO_LARGE", message);
   }
   const { baseTimestampMs, maxTimestampMs } = header;
   if (!isTimestamp(baseTimestampMs) || !isTimestamp(maxTimestampMs)) {
-    const message = `The batch's timestamps are ${baseTimestampMs} to ${maxTimestampMs}.`;
+    const message = `Invalid batch timestamps: base ${baseTimestampMs}, max ${maxTimestampMs}.`;
     throw new RecordBatchError("INVALID_TIMESTAMP", message);
   }
-  const problem = contradictionIn(header);
+  const problem = inconsistencyIn(header);
   if (problem !== null) throw new RecordBatchError("INVALID_RECORD", problem);
   return header;
 }
 
 /**
- * Checks the headers of a message, and of its batch up to it.
+ * Checks the header count of a message, and the running total of its batch.
  *
- * @param at.message Number of the message in the batch, from 0.
+ * @param at.message The zero-based index of the message in the batch.
  * @throws {RecordBatchError}
  */
-export function mustHoldHeaders(
+export function mustBeWithinHeaderLimits(
   { allHeaders, headers, message }: { message: number; headers: number; allHeaders: number },
 ): void {
   if (headers > HEADERS_MAX) {
-    const text = `A message has ${headers} headers, more than ${HEADERS_MAX}.`;
+    const text = `A message has ${headers} headers, which exceeds the limit of ${HEADERS_MAX}.`;
     throw new RecordBatchError("INVALID_RECORD", text, [message]);
   }
   if (allHeaders > BATCH_HEADERS_MAX) {
-    // Clients that know this code send the messages in smaller batches.
-    const text = `The batch has more than ${BATCH_HEADERS_MAX} headers.`;
+    // On this error code, clients split the batch and retry.
+    const text = `The batch exceeds the limit of ${BATCH_HEADERS_MAX} headers.`;
     throw new RecordBatchError("MESSAGE_TOO_LARGE", text);
   }
 }
 
-/** Milliseconds since 1970, or -1 for none. */
+/** Whether the value is a valid timestamp: milliseconds since the Unix epoch, or -1 for none. */
 export function isTimestamp(value: number): boolean {
   return value >= -1 && value <= Number.MAX_SAFE_INTEGER;
 }
 
-function contradictionIn(header: BatchHeader): string | null {
+function inconsistencyIn(header: BatchHeader): string | null {
   const { recordCount, lastOffsetDelta, codec, lengthBytes } = header;
-  if (recordCount < 1) return `The batch has ${recordCount} records.`;
+  if (recordCount < 1) return `Invalid record count ${recordCount}.`;
   if (lastOffsetDelta !== recordCount - 1) {
-    return `The batch has ${recordCount} records, and its last offset delta is ${lastOffsetDelta}.`;
+    return `The batch has ${recordCount} records, but its last offset delta is ${lastOffsetDelta}.`;
   }
   const recordsBytes = lengthBytes - BATCH_HEADER_BYTES;
   if (codec === "none" && recordCount * RECORD_BYTES_MIN > recordsBytes) {
     return `${recordCount} records don't fit into ${recordsBytes} bytes.`;
   }
-  if (header.isControl) return "Only a broker writes control batches.";
+  if (header.isControl) return "Clients are not allowed to write control batches.";
+  if (header.producerEpoch === SERVER_EPOCH) {
+    return `Producer epoch ${SERVER_EPOCH} is reserved for the broker. Request a new producer id.`;
+  }
   if (header.isTransactional && header.producerId < 0n) {
-    return "The batch is part of a transaction, and has no producer id.";
+    return "A transactional batch requires a producer id.";
   }
   if (header.producerId >= 0n && (header.producerEpoch < 0 || header.baseSequence < 0)) {
-    return `Producer ${header.producerId} sent epoch ${header.producerEpoch} and sequence number ` +
+    return `Producer ${header.producerId} sent an invalid epoch or sequence: ${header.producerEpoch}, ` +
       `${header.baseSequence}.`;
   }
   return null;
 }
 
-/** Writes into the batch at `at` what the broker assigns. The checksum doesn't cover it. */
+/** Sets the base offset and leader epoch of the batch at `at`. The checksum doesn't cover these fields. */
 export function assignBatch(
   bytes: Uint8Array,
   { baseOffset, leaderEpoch, at = 0 }: { baseOffset: number; leaderEpoch: number; at?: number },
@@ -320,7 +331,7 @@ export function assignBatch(
   putInt32(bytes, at + LENGTH_END, leaderEpoch);
 }
 
-/** Gives all messages of the batch `bytes[at, end)` the broker's time. Only the header changes, with the checksum. */
+/** Sets the log append time of the batch in `bytes[at, end)`. Only the header and its checksum change. */
 export function stampBatch(
   bytes: Uint8Array,
   { at, end, appendMs }: { at: number; end: number; appendMs: number },
@@ -331,22 +342,22 @@ export function stampBatch(
   putInt32(bytes, at + CRC_AT, wrapInt32(crc32c(bytes, at + CRC_BEGIN, end, 0)));
 }
 
-/** An idempotent producer, and the number of its next message. */
+/** The producer fields of a batch: id, epoch and base sequence. */
 export type BatchProducer =
   & Pick<BatchHeader, "producerId" | "producerEpoch" | "baseSequence">
   & Partial<Pick<BatchHeader, "isTransactional" | "isControl">>;
 
-/** Sequence numbers begin at 0 again after 2^31 − 1. */
+/** The number of distinct sequence numbers. They wrap to 0 after 2^31 − 1. */
 export const SEQUENCES: number = 2 ** 31;
 
-/** Who writes batches that nobody recognizes when they are sent again. */
+/** The producer fields of a non-idempotent batch. */
 export const NO_PRODUCER: Readonly<BatchProducer> = {
   producerId: -1n,
   producerEpoch: -1,
   baseSequence: -1,
 };
 
-/** What {@link encodeBatchHeader} can't know. */
+/** The header fields that the caller of {@link encodeBatchHeader} provides. */
 export interface PlainBatchHeader extends
   BatchProducer,
   Pick<
@@ -359,7 +370,7 @@ export interface PlainBatchHeader extends
     | "recordCount"
   > {}
 
-/** Writes the header of a batch without codec. Its records must be in place, for the checksum. */
+/** Writes the header of an uncompressed batch. The records must already be in place, for the checksum. */
 export function encodeBatchHeader(
   batch: Uint8Array,
   header: PlainBatchHeader,
@@ -380,13 +391,13 @@ export function encodeBatchHeader(
   finishBatch(batch, { ...header, at: 0, end: batch.length }, crc32c);
 }
 
-/** Removes producer and transaction from a batch's header. Its checksum is wrong then. */
+/** Clears the producer fields and the transactional flag of a batch. The caller must recompute the checksum. */
 export function makePlain(batch: Uint8Array): void {
   batch[CODEC_AT]! &= ~TRANSACTIONAL_BIT;
   batch.fill(0xff, PRODUCER_ID_AT, RECORD_COUNT_AT);
 }
 
-/** Writes what depends on the records of `bytes[at, end)`, which has the rest of its header. */
+/** Writes the header fields that depend on the records, including the checksum, for the batch in `bytes[at, end)`. */
 export function finishBatch(
   bytes: Uint8Array,
   { at, end, lastOffsetDelta, maxTimestampMs, recordCount }:

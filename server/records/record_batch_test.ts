@@ -9,6 +9,7 @@ import {
   type Message,
   readMessages,
   RecordBatchError,
+  SERVER_EPOCH,
 } from "./mod.ts";
 import { encodeBatch, producedBatch } from "../../tests/helpers/records/mod.ts";
 import { decodeRequest } from "../protocols/kafka/frames.ts";
@@ -34,7 +35,7 @@ const anyMessages: fc.Arbitrary<Message[]> = fc.array(
   }, { noNullPrototype: true }),
   { minLength: 1, maxLength: 10 },
 ).chain((messages) =>
-  // The offsets are gaps until here.
+  // Up to here, the offsets are gaps.
   fc.nat(2 ** 40).map((baseOffset) => {
     let offset = baseOffset;
     return messages.map((message) => ({ ...message, offset: offset += 1 + message.offset }));
@@ -43,7 +44,7 @@ const anyMessages: fc.Arbitrary<Message[]> = fc.array(
 
 const threeMessages = () => producedBatch({ values: ["a", "b", "c"], timestampMs: 1000 });
 
-/** Changes a field of a batch, and makes the checksum fit again. */
+/** Changes a field of a batch, and recomputes the checksum. */
 function changed(change: (view: DataView) => void, batch = threeMessages()): Uint8Array {
   const view = new DataView(batch.buffer);
   change(view);
@@ -51,7 +52,7 @@ function changed(change: (view: DataView) => void, batch = threeMessages()): Uin
   return batch;
 }
 
-Deno.test("readMessages() gives back the messages of encodeBatch()", () => {
+Deno.test("readMessages() returns the messages that encodeBatch() encoded", () => {
   fc.assert(fc.property(anyMessages, (messages) => {
     const batch = encodeBatch(messages, { leaderEpoch: 3, crc32c });
     const header = decodeBatchHeader(batch);
@@ -62,7 +63,7 @@ Deno.test("readMessages() gives back the messages of encodeBatch()", () => {
   }));
 });
 
-Deno.test("assignBatch() leaves the checksum true, and moves all offsets", () => {
+Deno.test("assignBatch() shifts all offsets, and keeps the checksum valid", () => {
   const batches = concatBytes([threeMessages(), threeMessages()]);
   const at = batches.length / 2;
   assignBatch(batches, { baseOffset: 2 ** 40, leaderEpoch: 9, at });
@@ -73,7 +74,7 @@ Deno.test("assignBatch() leaves the checksum true, and moves all offsets", () =>
   assert.deepEqual([...readMessages(second)].map(({ offset }) => offset - 2 ** 40), [0, 1, 2]);
 });
 
-Deno.test("readMessages() takes the broker's time where the batch says so", () => {
+Deno.test("readMessages() uses the log append time if the batch has one", () => {
   const batch = changed((view) => {
     view.setInt16(21, 8);
     view.setBigInt64(35, 2000n);
@@ -99,7 +100,7 @@ const REFUSED: readonly [string, string, () => Uint8Array][] = [
       view.setInt32(23, -1);
     })],
   [
-    "a last offset that the count denies",
+    "a last offset delta that contradicts the record count",
     "INVALID_RECORD",
     () => changed((view) => view.setInt32(23, 3)),
   ],
@@ -108,7 +109,7 @@ const REFUSED: readonly [string, string, () => Uint8Array][] = [
       view.setInt32(57, 1000);
       view.setInt32(23, 999);
     })],
-  ["more records than the storage takes", "MESSAGE_TOO_LARGE", () =>
+  ["more records than the storage limit", "MESSAGE_TOO_LARGE", () =>
     changed((view) => {
       view.setInt16(21, 1);
       view.setInt32(57, BATCH_MESSAGES_MAX + 1);
@@ -120,15 +121,16 @@ const REFUSED: readonly [string, string, () => Uint8Array][] = [
     () => changed((view) => view.setBigInt64(43, 5n)),
   ],
   [
-    "a time before 1970",
+    "a negative timestamp",
     "INVALID_TIMESTAMP",
     () => changed((view) => view.setBigInt64(27, -2n)),
   ],
   [
-    "a time that isn't exact",
+    "a timestamp above 2^53",
     "INVALID_TIMESTAMP",
     () => changed((view) => view.setBigInt64(35, 2n ** 63n - 1n)),
   ],
+  ["the broker's epoch", "INVALID_RECORD", () => changed((v) => v.setInt16(51, SERVER_EPOCH))],
   ["a control batch", "INVALID_RECORD", () => changed((view) => view.setInt16(21, 32))],
   [
     "a transaction without a producer",
@@ -143,12 +145,12 @@ const REFUSED: readonly [string, string, () => Uint8Array][] = [
 ];
 
 for (const [what, code, make] of REFUSED) {
-  Deno.test(`checkProducedBatch() refuses ${what}`, () => {
+  Deno.test(`checkProducedBatch() rejects ${what}`, () => {
     assert.throws(() => checkProducedBatch(make(), crc32c), { name: "RecordBatchError", code });
   });
 }
 
-Deno.test("Batches of any bytes give messages or a RecordBatchError", () => {
+Deno.test("Arbitrary bytes decode to messages or throw a RecordBatchError", () => {
   const damaged = fc.tuple(anyMessages, fc.array(fc.tuple(fc.nat(), fc.nat(255))))
     .map(([messages, changes]) => {
       const batch = encodeBatch(messages, { leaderEpoch: 0, crc32c });
@@ -167,7 +169,7 @@ Deno.test("Batches of any bytes give messages or a RecordBatchError", () => {
   );
 });
 
-Deno.test("Batches of real clients pass the check, and have the messages that were sent", async () => {
+Deno.test("Batches from real clients pass validation, and contain the messages that were sent", async () => {
   const lines = await Deno.readTextFile(CAPTURED_REQUESTS);
   const seen = new Map<string, string[]>();
   for (const line of lines.trim().split("\n")) {

@@ -1,20 +1,20 @@
 /**
- * Reads the records inside a batch, for clients that want single messages. `batch_writer.ts` writes them.
+ * Decodes the records of a batch, for clients that consume individual messages. `batch_writer.ts` encodes them.
  *
- * | field                          | bytes                                |
- * | ------------------------------ | ------------------------------------ |
- * | length of what follows         | signed                               |
- * | attributes                     | 1, unused                            |
- * | timestamp − base timestamp     | signed                               |
- * | offset − base offset           | signed                               |
- * | key                            | signed length (-1: null), the bytes  |
- * | value                          | signed length (-1: null), the bytes  |
- * | header count, then each header | signed                               |
- * | header's name, UTF-8           | signed length, the bytes             |
- * | header's value                 | signed length (-1: null), the bytes  |
+ * | field           | encoding                            |
+ * | --------------- | ----------------------------------- |
+ * | length          | varint: size of the following fields |
+ * | attributes      | 1 byte, unused                      |
+ * | timestamp delta | varint                              |
+ * | offset delta    | varint                              |
+ * | key             | varint length (-1 for null), bytes  |
+ * | value           | varint length (-1 for null), bytes  |
+ * | header count    | varint; the headers follow          |
+ * | header name     | varint length, UTF-8 bytes          |
+ * | header value    | varint length (-1 for null), bytes  |
  *
- * A signed number has its sign in the lowest bit (n becomes 2n, or −2n − 1 if it is negative), and is written in groups
- * of 7 bits, the lowest first, at most 10 of them.
+ * Varints are zigzag-encoded (n becomes 2n, or −2n − 1 if negative) and written in up to ten groups of 7 bits, least
+ * significant first.
  *
  * @module
  */
@@ -31,7 +31,7 @@ import {
   type BatchHeader,
   decodeBatchHeader,
   isTimestamp,
-  mustHoldHeaders,
+  mustBeWithinHeaderLimits,
   RecordBatchError,
 } from "./record_batch.ts";
 import { ELEMENT_BYTES } from "./decompression_budget.ts";
@@ -40,11 +40,11 @@ const DECODER = new TextDecoder("utf-8", { ignoreBOM: true });
 const SIGNED_BYTES_MAX = 10;
 
 /**
- * Reads a batch's messages one by one. Their bytes are views: of the batch, or of its unpacked records.
+ * Iterates over the messages of a batch. Their byte fields are views of the batch or of its decompressed records.
  *
- * @param decompressedBytesMax The most bytes that compressed records may have. Default: `DECOMPRESSED_BYTES_MAX`.
- * @throws {RecordBatchError} The batch is corrupt, or its records are too long. Messages before the bad one were
- * returned.
+ * @param decompressedBytesMax Maximum decompressed size of the records. Default: `DECOMPRESSED_BYTES_MAX`.
+ * @throws {RecordBatchError} if the batch is corrupt or too large. The messages before a corrupt one are yielded
+ * first.
  */
 export function* readMessages(
   batch: Uint8Array,
@@ -55,42 +55,42 @@ export function* readMessages(
 }
 
 /**
- * Checks that each message has a key: compaction keeps the last one of each. Returns how many bytes its records have,
- * unpacked.
+ * Checks that every message has a key, as compaction requires. Returns the decompressed size of the records, in
+ * bytes.
  *
- * @throws {RecordBatchError} with the messages that have none, or if the batch can't be read.
+ * @throws {RecordBatchError} with the indexes of the messages without a key, or if the batch is unreadable.
  */
 export function mustHaveKeys(batch: Uint8Array, decompressedBytesMax?: number): number {
   const without: number[] = [];
   const reader = new BatchReader(batch, decompressedBytesMax);
   for (let index = 0; reader.next(); index++) if (!reader.hasKey) without.push(index);
   if (without.length === 0) return reader.bytes.length;
-  const text = "the topic's cleanup.policy is compact, so its messages need a key";
+  const text = "a topic with cleanup.policy=compact does not accept messages without a key";
   throw new RecordBatchError("INVALID_RECORD", text, without);
 }
 
-/** Goes through a batch's messages without an object for each: `while (reader.next()) use(reader.start, reader.end)`. */
+/** An allocation-free cursor over a batch's messages: `while (reader.next()) use(reader.start, reader.end)`. */
 export class BatchReader {
   readonly header: BatchHeader;
-  /** The records, unpacked. */
+  /** The decompressed records. */
   readonly bytes: Uint8Array;
-  /** Where the current message's value starts in `bytes`. */
+  /** Start of the current message's value in `bytes`. */
   start = 0;
-  /** Where it ends. A value of `null` has no bytes. */
+  /** End of the value in `bytes`. A `null` value is empty. */
   end = 0;
   offsetDelta = 0;
-  /** Milliseconds since 1970; −1 if the message has none, or an impossible one. */
+  /** Milliseconds since the Unix epoch, or -1 if the timestamp is missing or invalid. */
   timestampMs = 0;
-  /** Where the current message's key is in `bytes`. */
+  /** Start and end of the current message's key in `bytes`. */
   keyStart = 0;
   keyEnd = 0;
-  /** Where its record has the attributes, the offset, and the length of the key. */
+  /** Positions of the current record's attributes, offset delta and key length. */
   attributesAt = 0;
   offsetAt = 0;
   fieldsAt = 0;
   #left: number;
   #at = 0;
-  /** Where the current record ends. */
+  /** End of the current record in `bytes`. */
   #recordEnd = 0;
   #hasKey = false;
   #hasValue = false;
@@ -108,8 +108,8 @@ export class BatchReader {
   }
 
   /**
-   * The current message's offset, counted from the batch's first one. In a client's batch nobody may have checked
-   * `offsetDelta`. Only compaction writes batches with fewer messages than offsets, and there it is right.
+   * The current message's offset relative to the base offset. A client's `offsetDelta` may be unvalidated, so it is
+   * used only for batches with offset gaps. Only compaction writes those, with correct deltas.
    */
   get place(): number {
     const { lastOffsetDelta, recordCount } = this.header;
@@ -120,7 +120,7 @@ export class BatchReader {
     return this.#hasKey;
   }
 
-  /** False for a tombstone. */
+  /** Whether the message has a value. False for a tombstone. */
   get hasValue(): boolean {
     return this.#hasValue;
   }
@@ -132,39 +132,39 @@ export class BatchReader {
     return MESSAGE_OVERHEAD_BYTES + fieldsBytes + ELEMENT_BYTES * this.#headers;
   }
 
-  /** Moves to the next message; false at the end. @throws {RecordBatchError} */
+  /** Advances to the next message. Returns false at the end. @throws {RecordBatchError} */
   next(): boolean {
     this.#at = this.#recordEnd;
     this.#recordEnd = this.bytes.length;
     if (this.#left <= 0) {
       if (this.#at === this.#recordEnd) return false;
-      throw corrupt(`Bytes follow the last record, at ${this.#at}.`);
+      throw corrupt(`Unexpected data after the last record, at byte ${this.#at}.`);
     }
     this.#left--;
-    const length = this.#signed();
+    const length = this.#varint();
     const recordEnd = this.#at + length;
     if (length < 0 || recordEnd > this.bytes.length) {
-      throw corrupt(`The record before byte ${this.#at} has a length of ${length}.`);
+      throw corrupt(`Invalid record length ${length} before byte ${this.#at}.`);
     }
     this.#recordEnd = recordEnd;
     this.attributesAt = this.#at;
     this.#skip(1);
     const { baseTimestampMs, hasAppendTime, maxTimestampMs } = this.header;
-    const timestampMs = baseTimestampMs + this.#signed();
-    // ⛔ Only the header's times were checked when the batch came. A record may have any other.
+    const timestampMs = baseTimestampMs + this.#varint();
+    // ⛔ Only the timestamps in the batch header were validated on produce. A record's own may be invalid.
     const own = isTimestamp(timestampMs) ? timestampMs : NO_TIMESTAMP;
     this.timestampMs = hasAppendTime ? maxTimestampMs : own;
     this.offsetAt = this.#at;
-    this.offsetDelta = this.#signed();
+    this.offsetDelta = this.#varint();
     this.fieldsAt = this.#at;
     this.#readKeyAndValue();
     this.#headersAt = this.#at;
     this.#readHeaders(null);
-    if (this.#at !== recordEnd) throw corrupt(`The record doesn't end at byte ${recordEnd}.`);
+    if (this.#at !== recordEnd) throw corrupt(`Expected the record to end at byte ${recordEnd}.`);
     return true;
   }
 
-  /** Where the current message's record ends in `bytes`. */
+  /** End of the current record in `bytes`. */
   get recordEnd(): number {
     return this.#recordEnd;
   }
@@ -174,7 +174,7 @@ export class BatchReader {
     return this.#headers;
   }
 
-  /** The current message. Its bytes are views. */
+  /** Returns the current message. Its byte fields are views. */
   message(offset: number): Message {
     const { timestampMs } = this;
     const key = this.#hasKey ? this.bytes.subarray(this.keyStart, this.keyEnd) : null;
@@ -183,7 +183,7 @@ export class BatchReader {
     return { offset, timestampMs, key, value, headers: this.#readHeaders([]) };
   }
 
-  /** The fields of the current message, as views: key, value, and name and value of each header. */
+  /** Returns views of the current message's key and value, followed by the name and value of each header. */
   fields(): (Uint8Array | null)[] {
     const { bytes } = this;
     const fields = [
@@ -191,7 +191,7 @@ export class BatchReader {
       this.#hasValue ? bytes.subarray(this.start, this.end) : null,
     ];
     this.#at = this.#headersAt;
-    for (let left = this.#signed(); left > 0; left--) {
+    for (let left = this.#varint(); left > 0; left--) {
       fields.push(this.#fieldView(), this.#fieldView());
     }
     return fields;
@@ -214,17 +214,17 @@ export class BatchReader {
     this.end = this.#skip(Math.max(valueBytes, 0));
   }
 
-  /** Adds the headers to `headers`, or only checks them. */
+  /** Decodes the headers into `headers`, or only validates them if it is `null`. */
   #readHeaders<T extends MessageHeader[] | null>(headers: T): T {
-    const count = this.#signed();
-    if (count < 0) throw corrupt(`The record before byte ${this.#at} has ${count} headers.`);
+    const count = this.#varint();
+    if (count < 0) throw corrupt(`Invalid header count ${count} before byte ${this.#at}.`);
     if (headers === null) {
       this.#headers = count;
       if (count > 0) this.#countHeaders(count);
     }
     for (let index = 0; index < count; index++) {
       const nameBytes = this.#fieldLength();
-      if (nameBytes < 0) throw corrupt(`The header before byte ${this.#at} has no name.`);
+      if (nameBytes < 0) throw corrupt(`Null header name before byte ${this.#at}.`);
       const nameAt = this.#at;
       const nameEnd = this.#skip(nameBytes);
       const valueBytes = this.#fieldLength();
@@ -241,17 +241,17 @@ export class BatchReader {
   #countHeaders(count: number): void {
     this.#allHeaders += count;
     const message = this.header.recordCount - this.#left - 1;
-    mustHoldHeaders({ message, headers: count, allHeaders: this.#allHeaders });
+    mustBeWithinHeaderLimits({ message, headers: count, allHeaders: this.#allHeaders });
   }
 
-  /** -1: there is no such field. */
+  /** Reads a field's length, which is -1 for null. */
   #fieldLength(): number {
-    const length = this.#signed();
-    if (length < -1) throw corrupt(`The length before byte ${this.#at} is ${length}.`);
+    const length = this.#varint();
+    if (length < -1) throw corrupt(`Invalid field length ${length} before byte ${this.#at}.`);
     return length;
   }
 
-  /** Returns where the skipped bytes end. */
+  /** Skips bytes, and returns the new position. */
   #skip(lengthBytes: number): number {
     if (lengthBytes > this.#recordEnd - this.#at) {
       throw corrupt(
@@ -261,32 +261,32 @@ export class BatchReader {
     return this.#at += lengthBytes;
   }
 
-  /** Rounded if it is beyond 2^53. Most have one or two bytes, and this much is inlined. */
-  #signed(): number {
+  /** Reads a zigzag varint, rounded above 2^53. The common sizes of one and two bytes are handled inline. */
+  #varint(): number {
     const at = this.#at;
-    if (at >= this.#recordEnd) return this.#longSigned();
+    if (at >= this.#recordEnd) return this.#longVarint();
     let value = this.bytes[at]!, end = at + 1;
     if (value >= 0x80) {
-      if (end >= this.#recordEnd || this.bytes[end]! >= 0x80) return this.#longSigned();
+      if (end >= this.#recordEnd || this.bytes[end]! >= 0x80) return this.#longVarint();
       value = value & 0x7f | this.bytes[end++]! << 7;
     }
     this.#at = end;
     return value >> 1 ^ -(value & 1);
   }
 
-  #longSigned(): number {
+  #longVarint(): number {
     let value = 0;
     let unit = 1;
     for (let length = 0; length < SIGNED_BYTES_MAX; length++) {
       if (this.#at >= this.#recordEnd) {
-        throw corrupt(`A number doesn't end before byte ${this.#recordEnd}.`);
+        throw corrupt(`Truncated varint at byte ${this.#recordEnd}.`);
       }
       const byte = this.bytes[this.#at++]!;
       value += (byte & 0x7f) * unit;
       if (byte < 0x80) return value % 2 === 0 ? value / 2 : -(value + 1) / 2;
       unit *= 128;
     }
-    throw corrupt(`The number before byte ${this.#at} has more than ${SIGNED_BYTES_MAX} bytes.`);
+    throw corrupt(`The varint before byte ${this.#at} exceeds ${SIGNED_BYTES_MAX} bytes.`);
   }
 }
 

@@ -1,15 +1,15 @@
 /**
- * Snappy as Kafka's clients write it. Some send one block. Others, the Java client among them, send many in a frame that
- * comes from the library snappy-java:
+ * Snappy decompression for Kafka batches. Some clients send one raw block. Others, including the Java client, use the
+ * xerial framing of snappy-java:
  *
- * | bytes | field                                             |
- * | ----- | ------------------------------------------------- |
- * | 8     | 0x82, `SNAPPY`, 0                                 |
- * | 8     | the format's version, and the oldest that reads it |
- * | 4     | big-endian: n, the length of a block              |
- * | n     | the block                                         |
+ * | bytes | field                                  |
+ * | ----- | -------------------------------------- |
+ * | 8     | 0x82, `SNAPPY`, 0                      |
+ * | 8     | version and minimum compatible version |
+ * | 4     | block size n, big-endian               |
+ * | n     | block data                             |
  *
- * … the last two repeated.
+ * The last two fields repeat for each block.
  *
  * @module
  */
@@ -20,40 +20,40 @@ import { MalformedError } from "../../world/mod.ts";
 const FRAME_START: readonly number[] = [0x82, ...new TextEncoder().encode("SNAPPY"), 0];
 const FRAME_HEADER_BYTES = 16;
 const LENGTH_BYTES = 4;
-/** Clients fill their blocks with 32 KiB each. Millions of tiny ones would take much more memory than the batch. */
+/** Maximum number of blocks. Clients use 32 KiB blocks, and millions of tiny ones would use excessive memory. */
 const BLOCKS_MAX = 2 ** 16;
 
-/** Returns how many bytes come out of it. @throws {Error} It is corrupt. */
-export function decompressedSnappyBytes(packed: Uint8Array): number {
-  return blocksOf(packed).reduce((sum, block) => sum + decompressedLength(block), 0);
+/** Returns the decompressed size. @throws {Error} if the data is corrupt. */
+export function decompressedSnappyBytes(compressed: Uint8Array): number {
+  return blocksOf(compressed).reduce((sum, block) => sum + decompressedLength(block), 0);
 }
 
-/** Unpacks one block, or a frame of them. @throws {Error} It is corrupt, or has more than `bytesMax` bytes. */
-export function decompressSnappy(packed: Uint8Array, bytesMax: number): Uint8Array {
-  const blocks = blocksOf(packed);
+/** Decompresses a raw block or a frame. @throws {Error} if it is corrupt or the result exceeds `bytesMax`. */
+export function decompressSnappy(compressed: Uint8Array, bytesMax: number): Uint8Array {
+  const blocks = blocksOf(compressed);
   const lengths = blocks.map((block) => decompressedLength(block));
   const length = lengths.reduce((sum, each) => sum + each, 0);
   if (lengths.some((each) => each < 0) || length > bytesMax) {
-    throw new MalformedError(`Too long: ${length} bytes.`);
+    throw new MalformedError(`The decompressed size of ${length} bytes is too large.`);
   }
-  const unpacked = new Uint8Array(length);
+  const decompressed = new Uint8Array(length);
   let at = 0;
   blocks.forEach((block, index) => {
-    decompress(block, unpacked.subarray(at, at += lengths[index]!));
+    decompress(block, decompressed.subarray(at, at += lengths[index]!));
   });
-  return unpacked;
+  return decompressed;
 }
 
-function blocksOf(packed: Uint8Array): Uint8Array[] {
-  if (FRAME_START.some((byte, index) => packed[index] !== byte)) return [packed];
-  const view = new DataView(packed.buffer, packed.byteOffset, packed.byteLength);
+function blocksOf(compressed: Uint8Array): Uint8Array[] {
+  if (FRAME_START.some((byte, index) => compressed[index] !== byte)) return [compressed];
+  const view = new DataView(compressed.buffer, compressed.byteOffset, compressed.byteLength);
   const blocks: Uint8Array[] = [];
-  for (let at = FRAME_HEADER_BYTES; at < packed.length;) {
+  for (let at = FRAME_HEADER_BYTES; at < compressed.length;) {
     const start = at + LENGTH_BYTES;
     at = start + view.getUint32(at);
-    if (at > packed.length) throw new MalformedError(`A block ends at byte ${at}.`);
+    if (at > compressed.length) throw new MalformedError(`Truncated block: it ends at byte ${at}.`);
     if (blocks.length === BLOCKS_MAX) throw new MalformedError(`More than ${BLOCKS_MAX} blocks.`);
-    blocks.push(packed.subarray(start, at));
+    blocks.push(compressed.subarray(start, at));
   }
   return blocks;
 }

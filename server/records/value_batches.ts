@@ -1,7 +1,6 @@
 /**
- * Packs the values of `PUT`, and the cluster's own entries, into record batches, so that the log has one form of messages. The
- * layout is in record_batch.ts and records.ts: each message has a value, no headers, and no key unless it is one of
- * {@link KeyedMessages}.
+ * Encodes `PUT` values and internal records as record batches, so that the log has a single message format. See
+ * record_batch.ts and records.ts for the layout. Messages have no headers, and only {@link KeyedMessages} have keys.
  *
  * @module
  */
@@ -22,30 +21,30 @@ import {
   setCodec,
 } from "./record_batch.ts";
 
-/** Longer appends get several batches: a read of one message must read a whole one. */
+/** Target batch size. Larger appends are split, because reading one message requires reading its entire batch. */
 const BATCH_BYTES_MAX = 16 * 1024;
-/** A longer append leaves no buffer of its size behind. */
-const KEPT_BYTES_MAX = 2 * 1024 * 1024;
-/** The most bytes of a message besides its value: 5 for each of two lengths, 3 for its offset, 4 others. */
+/** Maximum size of the buffer that is retained between appends. */
+const RETAINED_BYTES_MAX = 2 * 1024 * 1024;
+/** Maximum record overhead: 5 bytes for each of two lengths, 3 for the offset delta, and 4 fixed bytes. */
 const MESSAGE_HEAD_BYTES_MAX = 17;
-/** Attributes, the timestamp's difference, and no headers: a byte for each. */
+/** One byte each for the attributes, the timestamp delta and the header count. */
 const FIXED_BYTES = 3;
-/** The signed number −1: there is no key, or no value. */
+/** The varint encoding of -1, the length of a null key or value. */
 const ABSENT = 1;
-/** {@link KeyedMessages} whose keys have more bytes than this on average are compressed. */
+/** {@link KeyedMessages} are compressed if their average key size exceeds this many bytes. */
 const LONG_KEY_BYTES = 128;
 /** A batch with fewer messages is never compressed. */
 const COMPRESSED_MESSAGES_MIN = 4;
-/** How long a date is used again, milliseconds. To find one, the clocks of all nodes are compared. */
-const DATE_MS = 1;
+/** Time for which a timestamp is cached, in milliseconds. Computing one compares the clocks of all nodes. */
+const TIMESTAMP_CACHE_MS = 1;
 
-/** Messages with keys that the cluster writes itself. Each entry has the key and the value as a record has them. */
+/** Collects internal messages with keys. Each key and value is stored in Kafka's record encoding. */
 export class KeyedMessages {
   count = 0;
   readonly #writer = new ByteWriter(256);
   #keyBytes = 0;
 
-  /** Whether its batches are compressed. Long keys repeat a name: that of a group, for each of its partitions. */
+  /** Whether the batches should be compressed. Long keys are repetitive, such as a group id for each partition. */
   get hasLongKeys(): boolean {
     return this.#keyBytes > LONG_KEY_BYTES * this.count;
   }
@@ -54,14 +53,14 @@ export class KeyedMessages {
     return this.#writer.view;
   }
 
-  /** A view of each entry. */
+  /** Returns a view of each encoded message. */
   views(): Uint8Array[] {
     const views: Uint8Array[] = [];
     for (const each = new RecordReader(this.bytes); each.next();) views.push(each.payload());
     return views;
   }
 
-  /** `value`: `null` for a tombstone. */
+  /** Adds a message. A `null` value is a tombstone. */
   addMessage(key: Uint8Array, value: Uint8Array | null): void {
     const valueBytes = value === null ? 1 : numberBytes(value.length) + value.length;
     this.#writer.u32(numberBytes(key.length) + key.length + valueBytes);
@@ -79,24 +78,24 @@ export class KeyedMessages {
   }
 }
 
-/** The buffer is used again. So one is enough for a node. */
+/** Encodes appends into batches, in a reusable buffer. All segment writers on a node share one instance. */
 export class ValueBatches {
   readonly #clock: Pick<Clock, "wallMs">;
   readonly #crc32c: Crc32c;
-  /** The last date, and until when it is used. */
+  /** The cached timestamp, and its expiry time. */
   #dateMs = 0;
   #untilMs = -Infinity;
   #own = new RecordBatchBuilder();
-  /** Where the batches are written, how many there are, and at most how many bytes the remaining messages take. */
+  /** The output buffer, the number of batches so far, and an upper bound for the size of the remaining messages. */
   #records = this.#own;
   #batches = 0;
   #leftBytes = 0;
-  /** The header of a batch with `#timestampMs`. */
+  /** A template batch header with `#timestampMs`. */
   readonly #header = new Uint8Array(BATCH_HEADER_BYTES);
   #timestampMs = -1;
   #hasKeys = false;
   #isCompressing = false;
-  /** The batch that is being written: where it begins, where it ends so far and at most, and its messages. */
+  /** The current batch: its start, its current end, its maximum end, and its message count. */
   #start = 0;
   #to = 0;
   #endMax = 0;
@@ -108,32 +107,32 @@ export class ValueBatches {
   }
 
   /**
-   * The date for what is appended now.
+   * Returns the timestamp for messages that are appended now.
    *
-   * @param nowMs The time by the clock.
+   * @param nowMs The current time on the monotonic clock.
    */
   dateMs(nowMs: number): number {
     if (nowMs >= this.#untilMs) {
       this.#dateMs = Math.round(this.#clock.wallMs());
-      this.#untilMs = nowMs + DATE_MS;
+      this.#untilMs = nowMs + TIMESTAMP_CACHE_MS;
     }
     return this.#dateMs;
   }
 
-  /** Returns the record batches of values, or of keyed entries. ⚠ They are valid until the next call. */
+  /** Encodes values or keyed messages as record batches. ⚠ The result is valid only until the next call. */
   pack(entries: readonly Uint8Array[] | KeyedMessages, timestampMs: number): RecordBatch {
     const records = this.#own;
     records.clear();
     this.encodeBatchesInto(records, entries, timestampMs);
-    if (records.capacityBytes > KEPT_BYTES_MAX) {
+    if (records.capacityBytes > RETAINED_BYTES_MAX) {
       this.#records = this.#own = new RecordBatchBuilder();
     }
     return records;
   }
 
   /**
-   * Adds these batches to `records`, and returns their number. It runs for each `PUT`. `BatchWriter` takes ten times as long,
-   * as it can write any message.
+   * Appends the encoded batches to `records`, and returns their number. This runs for every `PUT`, and is ten times as
+   * fast as the general-purpose `BatchWriter`.
    */
   encodeBatchesInto(
     records: RecordBatchBuilder,
@@ -180,7 +179,7 @@ export class ValueBatches {
     this.#leftBytes -= MESSAGE_HEAD_BYTES_MAX + valueBytes;
   }
 
-  /** `valueBytes`: of its first message. */
+  /** Starts a batch. `valueBytes` is the size of its first message. */
   #beginBatch(valueBytes: number): void {
     this.#endBatch();
     const neededBytes = BATCH_HEADER_BYTES + MESSAGE_HEAD_BYTES_MAX + valueBytes;
@@ -209,7 +208,7 @@ export class ValueBatches {
     this.#records.endBatch(end, { messages, timestampMs: this.#timestampMs });
   }
 
-  /** Compresses the records of the current batch in place, if that makes them shorter. */
+  /** Compresses the records of the current batch in place, if that reduces their size. */
   #compress(): void {
     const batch = this.#records.buffer.subarray(this.#start, this.#to);
     const compressed = compressRecords("zstd", batch.subarray(BATCH_HEADER_BYTES));
@@ -227,7 +226,7 @@ export class ValueBatches {
   }
 }
 
-/** The bytes of a signed number that isn't negative. */
+/** Returns the size of a non-negative number as a zigzag varint. */
 function numberBytes(value: number): number {
   return value < 2 ** 6 ? 1 : value < 2 ** 13 ? 2 : value < 2 ** 20 ? 3 : value < 2 ** 27 ? 4 : 5;
 }

@@ -6,7 +6,7 @@ import { checkProducedBatch, readMessages, ValueBatches } from "./mod.ts";
 
 const clock = { wallMs: () => 0 };
 
-Deno.test("ValueBatches packs values of any length into batches that Kafka's clients can read", () => {
+Deno.test("ValueBatches encodes values of any size into valid Kafka batches", () => {
   const batches = new ValueBatches({ clock, crc32c: crc32cByTables });
   const lengths = fc.oneof(fc.nat(200), fc.integer({ min: 8180, max: 8200 }), fc.nat(40_000));
   fc.assert(
@@ -33,7 +33,7 @@ Deno.test("ValueBatches packs values of any length into batches that Kafka's cli
   );
 });
 
-Deno.test("The longest PUT of a client still fits into a message between nodes when it is packed", () => {
+Deno.test("The largest PUT still fits into an RPC after it is encoded as batches", () => {
   const values = [new Uint8Array(MAX_FRAME_BYTES_MAX)];
   const { bytes } = new ValueBatches({ clock, crc32c: () => 0 }).pack(values, 0);
   assert.ok(bytes.length <= APPEND_BYTES_MAX, `${bytes.length} ≤ ${APPEND_BYTES_MAX}`);

@@ -1,5 +1,5 @@
 /**
- * What is wrong with the backup, from what all nodes say of their buckets.
+ * Derives backup problems for `check` from the bucket status of all nodes.
  *
  * @module
  */
@@ -7,71 +7,71 @@
 import type { BucketReport, NodeStatus } from "./node_status.ts";
 import type { ClusterProblem } from "./problem.ts";
 
-/** The part of a node's status that these functions read. */
+/** The fields of a node's status that concern the backup. */
 export type BucketStatus = Pick<
   NodeStatus,
   "awaitsBucket" | "bucket" | "id" | "raftLeader" | "uptimeMs"
 >;
 
-/** A verification is due after a day at most, and may take hours. */
+/** Age at which a verification is overdue. One starts at least daily, and may take hours. */
 const UNVERIFIED_MS_MAX = 36 * 3_600_000;
-/** A rolling restart has ended when no node has started for this time, milliseconds. */
+/** A rolling restart counts as complete when every node has been up for this time, in milliseconds. */
 const RESTART_PAUSE_MS_MAX = 3_600_000;
 const NAMED_MAX = 3;
 const SEE = 'See "When the backup fails" in OPERATIONS.md';
 const MANIFEST_ADVICE =
-  "Any copy of a manifest will do: its name ends with its SHA-256. The objects of its segments are kept meanwhile. " +
-  "Without a copy, delete these and all older messages: walrus cli trim <partition> <last offset + 1>. ";
+  "Any copy of a manifest works, because its name ends with its SHA-256. Its segments' objects are retained meanwhile. " +
+  "If no copy exists, delete the affected and all older messages: walrus cli trim <partition> <last offset + 1>. ";
 
-/** Says how far the backup is: `s3://backups/prod: 42 s behind`. `null`: none of these nodes has a bucket. */
+/** Formats the backup lag: `s3://backups/prod: 42 s behind`. Returns `null` if no node has a bucket. */
 export function backupLine(statuses: readonly BucketStatus[]): string | null {
   const report = newestOf(statuses);
   return report && `${report.url}: ${progressText(report)}`;
 }
 
-/** Says what the last verification has shown. It is one sentence, or none without a bucket. */
+/** Returns one line with the result of the last verification, or no line without a bucket. */
 export function verificationLines(statuses: readonly BucketStatus[]): string[] {
   const report = newestOf(statuses);
   if (report === null) return [];
-  if (report.damage !== null) return [`the folder ${report.folder} is damaged`];
+  if (report.damage !== null) return [`the backup in ${report.folder} is corrupt`];
   const state = report.isVerified
     ? `was verified ${spanText(report.unverifiedMs)} ago`
     : "is not verified yet";
-  return [`the folder ${report.folder} ${state}`];
+  return [`the backup in ${report.folder} ${state}`];
 }
 
-/** Returns all problems. */
+/** Returns all backup problems of the cluster. */
 export function backupProblems(statuses: readonly BucketStatus[]): ClusterProblem[] {
   const byUrl = Map.groupBy(statuses, ({ bucket }) => bucket?.url ?? "none");
   const nodes = statuses.flatMap(({ bucket, id }) => bucket ? [{ ...bucket, id }] : []);
   const own = nodes.flatMap(({ id, problem }): ClusterProblem[] => {
-    const text = `node ${id} can't use the bucket: ${problem?.text}`;
+    const text = `node ${id} cannot access the bucket: ${problem?.text}`;
     return problem ? [{ severity: "warning", text, advice: problem.advice }] : [];
   });
   if (nodes.length === 0 && statuses.some(({ awaitsBucket }) => awaitsBucket)) {
-    const text = "this cluster was restored from a backup, and has none itself";
-    return [{ severity: "note", text, advice: "Start its nodes with --bucket" }];
+    const text = "this cluster was restored from a backup, but has no backup configured";
+    return [{ severity: "note", text, advice: "Restart its nodes with --bucket" }];
   }
   if (byUrl.size === 1) {
     const warnings = new Set(nodes.flatMap(({ warnings }) => warnings));
     const notes = [...warnings].map((warning): ClusterProblem => (
-      { severity: "note", text: `in the bucket, ${warning}`, advice: SEE }
+      { severity: "note", text: `bucket configuration: ${warning}`, advice: SEE }
     ));
     return [...own, ...sharingProblems(nodes), ...progressProblems(newestOf(statuses)), ...notes];
   }
   const groups = [...byUrl].map(([url, alike]) =>
     `${url} (${alike.map(({ id }) => id).join(", ")})`
   );
-  // A rolling restart that changes the flag waits for `check`. Afterwards this must fail: some partitions have no backup.
+  // A rolling restart that changes --bucket waits for `check` to pass. After it, a mismatch must fail the check.
   const isRestarting = statuses.some(({ uptimeMs }) => uptimeMs < RESTART_PAUSE_MS_MAX);
   return [...own, {
     severity: isRestarting ? "note" : "warning",
-    text: `the nodes have different buckets, so the backup is not whole: ${groups.join(", ")}`,
-    advice: "Start all of them with the same --bucket",
+    text: `the nodes use different buckets, so the backup is incomplete: ${groups.join(", ")}`,
+    advice: "Start all nodes with the same --bucket",
   }];
 }
 
-/** Raft's leader tells the others, so it knows most. */
+/** Returns the most recent report. That is the Raft leader's, which distributes the backup status. */
 function newestOf(statuses: readonly BucketStatus[]): BucketReport | null {
   return statuses.find(({ id, raftLeader }) => id === raftLeader)?.bucket ??
     statuses.flatMap(({ bucket }) => bucket ?? []).sort((a, b) =>
@@ -80,7 +80,7 @@ function newestOf(statuses: readonly BucketStatus[]): BucketReport | null {
     null;
 }
 
-/** A node that can't use its bucket has left no probe. */
+/** Detects nodes whose bucket URLs lead to different storage. Skips nodes without access, which wrote no probe. */
 function sharingProblems(nodes: readonly (BucketReport & { id: number })[]): ClusterProblem[] {
   const working = new Set(nodes.filter(({ problem }) => problem === null).map(({ id }) => id));
   const pairs = nodes.flatMap(({ id, unseenNodes: unseen }) =>
@@ -91,9 +91,9 @@ function sharingProblems(nodes: readonly (BucketReport & { id: number })[]): Clu
   return [{
     severity: "error",
     text:
-      `${nodes[0]!.url} is not shared: node ${id} doesn't see what node ${other} writes there, ` +
-      "so each has only a part of the backup",
-    advice: "Mount the same directory on all nodes, or give them the same S3 server",
+      `${nodes[0]!.url} is not shared: node ${id} cannot see the objects of node ${other}, ` +
+      "so each location has only part of the backup",
+    advice: "Mount the same directory on all nodes, or configure the same S3 endpoint",
   }];
 }
 
@@ -105,14 +105,14 @@ function progressProblems(report: BucketReport | null): ClusterProblem[] {
     problems.push({
       severity: "error",
       text: `the backup has stopped: ${error}`,
-      advice: "On the real cluster, run: walrus cli new-backup-folder. " +
-        `Start copies of its machines without --bucket. ${SEE}`,
+      advice: "On the original cluster, run: walrus cli new-backup-folder. " +
+        `Start clones of its hosts without --bucket. ${SEE}`,
     });
-  } else if (report.backupLagMs > report.behindMsMax) {
+  } else if (report.backupLagMs > report.lagThresholdMs) {
     problems.push({
       severity: "warning",
       text: `the backup is ${progressText(report)}${error === null ? "" : `: ${error}`}`,
-      advice: `What is newer is only on the disks. ${SEE}`,
+      advice: `Newer messages exist only on the nodes' disks. ${SEE}`,
     });
   } else if (report.restorePointMs === null) {
     problems.push({
@@ -124,30 +124,30 @@ function progressProblems(report: BucketReport | null): ClusterProblem[] {
   if (damage !== null) {
     problems.push({
       severity: "error",
-      text: `the newest restore point can't be restored: ${damage}`,
+      text: `the latest restore point is corrupt: ${damage}`,
       advice:
-        `The cluster repairs it from the disks. Find out what deletes or changes objects. ${SEE}`,
+        `The cluster repairs it from local replicas. Find out what deletes or modifies objects in the bucket. ${SEE}`,
     });
   } else if (report.unverifiedMs > UNVERIFIED_MS_MAX && problems.length + missing.length === 0) {
     problems.push({
       severity: "warning",
-      text: `the backup was not verified for ${spanText(report.unverifiedMs)}`,
+      text: `the backup has not been verified for ${spanText(report.unverifiedMs)}`,
       advice: `Verify it now: walrus verify --from ${report.url}. ${SEE}`,
     });
   }
   if (missing.length > 0) {
-    const text = `objects that no disk has are missing in the bucket, damaged or archived: ${
+    const text = `objects without a local replica are missing, corrupt or archived in the bucket: ${
       some(missing)
     }`;
     const hasManifest = missing.some((name) => name.includes("/manifests/"));
-    const advice = `Bring them back from older versions or the archive. ${
+    const advice = `Restore them from earlier object versions or from the archive tier. ${
       hasManifest ? MANIFEST_ADVICE : ""
     }${SEE}`;
     problems.push({ severity: "error", text, advice });
   }
   if (silent.length > 0) {
-    const text = `the backup goes on without the newest messages of ${some(silent)}`;
-    const advice = "Start the nodes that have them. If these run, wait for their upload";
+    const text = `the backup lacks the latest messages of unresponsive partitions: ${some(silent)}`;
+    const advice = "Start the nodes that host them. If these are running, wait for their upload";
     problems.push({ severity: "warning", text, advice });
   }
   return problems;

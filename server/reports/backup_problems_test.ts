@@ -13,7 +13,7 @@ const WELL: BucketReport = {
   warnings: [],
   unseenNodes: [],
   backupLagMs: 42_000,
-  behindMsMax: 300_000,
+  lagThresholdMs: 300_000,
   pendingBytes: 0,
   error: null,
   isCopy: false,
@@ -27,7 +27,7 @@ const WELL: BucketReport = {
   isVerified: true,
 };
 
-/** The first one leads Raft. */
+/** Builds node statuses. The first node is the Raft leader. */
 function nodes(...buckets: (Partial<BucketReport> | null)[]): BucketStatus[] {
   return buckets.map((bucket, at) => {
     return {
@@ -43,38 +43,38 @@ function nodes(...buckets: (Partial<BucketReport> | null)[]): BucketStatus[] {
 const found = (...buckets: Parameters<typeof nodes>) =>
   backupProblems(nodes(...buckets)).map(({ severity, text }) => `${severity} ${text}`);
 
-Deno.test("backupLine() says how far the backup is, by Raft's leader", () => {
+Deno.test("backupLine() shows the backup lag that the Raft leader reports", () => {
   strictEqual(backupLine(nodes(null, null)), null);
   strictEqual(backupLine(nodes({}, { backupLagMs: 9e6 })), "s3://b: 42 s behind");
 });
 
-Deno.test("backupProblems() complains above the threshold of the lag", () => {
+Deno.test("backupProblems() warns when the lag exceeds its threshold", () => {
   deepStrictEqual([found(null, null), found({ backupLagMs: 300_000 }, {})], [[], []]);
   deepStrictEqual(found({ backupLagMs: 301_000, pendingBytes: 7e6, error: "node 2: 503" }), [
     "warning the backup is 5 min behind, with 7 MB to upload: node 2: 503",
   ]);
-  deepStrictEqual(found({ backupLagMs: 3_000_000, behindMsMax: 3_000_000 }), []);
+  deepStrictEqual(found({ backupLagMs: 3_000_000, lagThresholdMs: 3_000_000 }), []);
 });
 
 Deno.test("backupProblems() names the cause, and not its effects", () => {
   const late = { backupLagMs: 9e6, unseenNodes: [2] };
   deepStrictEqual(found(late, null, { url: "s3://c" }), [
-    "note the nodes have different buckets, so the backup is not whole: s3://b (1), none (2), s3://c (3)",
+    "note the nodes use different buckets, so the backup is incomplete: s3://b (1), none (2), s3://c (3)",
   ]);
   deepStrictEqual(found({ unseenNodes: [2] }, { problem: { text: "403", advice: "" } }), [
-    "warning node 2 can't use the bucket: 403",
+    "warning node 2 cannot access the bucket: 403",
   ]);
   deepStrictEqual(found({ backupLagMs: 9e6, isCopy: true, error: "it is ahead" }), [
     "error the backup has stopped: it is ahead",
   ]);
 });
 
-Deno.test("backupProblems() tells what is lost or left behind, and each warning once", () => {
+Deno.test("backupProblems() reports missing objects, unresponsive partitions, and each warning once", () => {
   const ill = { missing: [..."abcd"], silent: ["t"], warnings: ["a rule"] };
   deepStrictEqual(found(ill, ill), [
-    "error objects that no disk has are missing in the bucket, damaged or archived: a, b, c and more",
-    "warning the backup goes on without the newest messages of t",
-    "note in the bucket, a rule",
+    "error objects without a local replica are missing, corrupt or archived in the bucket: a, b, c and more",
+    "warning the backup lacks the latest messages of unresponsive partitions: t",
+    "note bucket configuration: a rule",
   ]);
 });
 
@@ -87,27 +87,27 @@ Deno.test("backupProblems() gives the remedy for a lost manifest", () => {
   ]);
 });
 
-Deno.test("backupProblems() fails for a backup that is damaged, or was not verified for 36 hours", () => {
+Deno.test("backupProblems() fails for a backup that is corrupt, or unverified for 36 hours", () => {
   deepStrictEqual(found({ damage: "the bucket has lost x" }), [
-    "error the newest restore point can't be restored: the bucket has lost x",
+    "error the latest restore point is corrupt: the bucket has lost x",
   ]);
   deepStrictEqual(found({ unverifiedMs: 36 * 3_600_000 }), []);
   deepStrictEqual(found({ unverifiedMs: 37 * 3_600_000 }), [
-    "warning the backup was not verified for 37 h",
+    "warning the backup has not been verified for 37 h",
   ]);
 });
 
 Deno.test("verificationLines() claims no verification before the first one", () => {
-  deepStrictEqual(verificationLines(nodes({})), ["the folder c was verified 3 min ago"]);
+  deepStrictEqual(verificationLines(nodes({})), ["the backup in c was verified 3 min ago"]);
   deepStrictEqual(verificationLines(nodes({ isVerified: false })), [
-    "the folder c is not verified yet",
+    "the backup in c is not verified yet",
   ]);
 });
 
 Deno.test("backupProblems() reminds a restored cluster that it has no backup", () => {
   const [restored, other] = nodes(null, null);
   const problems = backupProblems([other!, { ...restored!, awaitsBucket: true }]);
-  deepStrictEqual(problems.map(({ advice }) => advice), ["Start its nodes with --bucket"]);
+  deepStrictEqual(problems.map(({ advice }) => advice), ["Restart its nodes with --bucket"]);
 });
 
 Deno.test("backupProblems() fails until the first restore point exists", () => {
@@ -116,6 +116,6 @@ Deno.test("backupProblems() fails until the first restore point exists", () => {
   ]);
 });
 
-Deno.test("verificationLines() doesn't cite a verification from before the damage", () => {
-  deepStrictEqual(verificationLines(nodes({ damage: "x" })), ["the folder c is damaged"]);
+Deno.test("verificationLines() doesn't cite a verification that predates the corruption", () => {
+  deepStrictEqual(verificationLines(nodes({ damage: "x" })), ["the backup in c is corrupt"]);
 });

@@ -1,5 +1,5 @@
 /**
- * What is wrong with a cluster, in words, and what to do about it: for `walrus cli check`, HTTP and the console.
+ * Finds the problems of a cluster, each with advice for the operator. `walrus cli check`, HTTP and the console show them.
  *
  * @module
  */
@@ -13,30 +13,30 @@ import type { MisplacedCount, MisplacedSegments } from "./misplaced_segments.ts"
 import type { NodeStatus } from "./node_status.ts";
 import { type ClusterProblem, storageFailureOf } from "./problem.ts";
 
-/** Partitions that are named among those with too few replicas. A dead node can affect all of them. */
+/** Maximum number of partitions to name in one problem. A failed node can affect all partitions. */
 const NAMED_MAX = 3;
 
-/** What of a partition can be a problem. `name`: what requests call it. `holes`: segments that are nowhere. */
+/** The health of a partition. `holes` counts the segments that a restore could not recover. */
 export type PartitionHealth =
   & Pick<PartitionRow, "under_replicated_segments" | "lossy_segments" | "recovering">
   & { readonly name: string; readonly holes?: number };
 
-/** What the problems are found in. */
+/** Input of {@link problemsOf}. */
 export interface ClusterView {
-  /** Of the node that was asked. */
+  /** The status of the queried node. */
   readonly asked: NodeStatus;
   readonly nodes: readonly NodeReport[];
-  /** Of all nodes that have answered. */
+  /** The statuses of all nodes that responded. */
   readonly statuses: Iterable<NodeStatus>;
   readonly partitions: Iterable<PartitionHealth>;
   readonly misplaced: MisplacedSegments["counts"];
   /** See `MetadataState.expectedNodes`. */
   readonly expectedNodes: number;
-  /** The topics with `remote.storage.enable=false`: their number, and the first names. */
+  /** The number of topics with `remote.storage.enable=false`, and the first few names. */
   readonly notBackedUp: { readonly count: number; readonly names: readonly string[] };
 }
 
-/** Returns all problems, those of the asked node first. */
+/** Returns all problems, starting with those of the queried node. */
 export function problemsOf(view: ClusterView): ClusterProblem[] {
   const { asked, statuses, nodes, partitions } = view;
   const failure = storageFailureOf(asked);
@@ -51,11 +51,11 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
       expected: view.expectedNodes,
       present: nodes.filter(({ isDraining }) => !isDraining).length,
     }),
-    ...misplacementProblems(view.misplaced.zone, "in too few zones"),
-    ...misplacementProblems(view.misplaced.machine, "on too few machines"),
+    ...misplacementProblems(view.misplaced.zone, "spread over too few zones"),
+    ...misplacementProblems(view.misplaced.machine, "spread over too few hosts"),
     ...all.flatMap(partitionProblems),
     ...backupProblems([asked, ...others]),
-    // Without a majority most jobs fail, and would hide the cause.
+    // Without a majority most background jobs fail, and their errors would obscure the cause.
     ...asked.raftLeader === null ? [] : [asked, ...others].flatMap(jobProblems),
     ...asked.bucket ? exclusionProblems(view.notBackedUp) : [],
     ...lossProblems(all),
@@ -67,23 +67,23 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
   ];
 }
 
-/** Metadata counts replicas on a full disk as present, so they are reported here. */
+/** Reports full disks. Metadata counts their replicas as present, so they don't show as under-replicated. */
 function diskProblems(statuses: Iterable<NodeStatus>): ClusterProblem[] {
   return [...statuses].filter(({ isDiskFull }) => isDiskFull).map(({ id }) => ({
     severity: "error",
     text: `node ${id} has a full disk: it accepts no new data, and its replicas may be incomplete`,
-    advice: "Free space there, delete topics, or let them keep less (retention)",
+    advice: "Free disk space on that node, delete topics, or reduce their retention",
   }));
 }
 
-/** Returns the problems of the nodes, as node `queriedId` sees them. */
+/** Returns the problems of the nodes, from the view of node `queriedId`. */
 export function nodeProblems(nodes: readonly NodeReport[], queriedId: number): ClusterProblem[] {
   const problems: ClusterProblem[] = [];
   if (!nodes.some((node) => node.role === "leader")) {
     problems.push({
       severity: "error",
-      text: `node ${queriedId} knows no leader of the metadata: ` +
-        `it is cut off, or no majority of the nodes is running`,
+      text: `node ${queriedId} has no Raft leader: ` +
+        `it is isolated, or no majority of the nodes is running`,
       advice: "Start the nodes that are down, and check the network between them",
     });
   }
@@ -93,30 +93,30 @@ export function nodeProblems(nodes: readonly NodeReport[], queriedId: number): C
       problems.push({
         severity: "error",
         text: `node ${queriedId} can't reach node ${id}`,
-        advice: `Start it. If it runs, the log of node ${queriedId} has the reason. ` +
-          `If it never returns, remove it: walrus cli remove-node ${id}`,
+        advice: `Start it. If it is running, see the log of node ${queriedId} for the cause. ` +
+          `If it is permanently lost, remove it: walrus cli remove-node ${id}`,
       });
     }
     if (isDraining) {
-      const how = isDeclaredLost ? "being removed, and was given up" : "being removed";
+      const how = isDeclaredLost ? "being removed, and was declared lost" : "being removed";
       problems.push({
         severity: "warning",
-        text: `node ${id} is ${how}: it still leads ${leads} and holds ${holds} segments`,
-        advice: "Wait: other nodes take them over. The node leaves when it is empty",
+        text: `node ${id} is ${how}: it still leads ${leads} partitions and has ${holds} replicas`,
+        advice: "Wait while they move to other nodes. The node leaves the cluster when it is empty",
       });
     }
     if (isLive && role === "learner" && voters.includes(id)) {
       problems.push({
         severity: "warning",
-        text: `node ${id} is still catching up with the metadata`,
-        advice: "Wait a moment before you stop another node",
+        text: `node ${id} is still catching up with the metadata log`,
+        advice: "Wait until it is a voter before you stop another node",
       });
     }
   }
   return problems;
 }
 
-/** The nodes that vote once the live learners have caught up. Other learners stay learners. */
+/** Returns the nodes that will be voters once the live learners have caught up. The other learners are not promoted. */
 function targetVoters(nodes: readonly NodeReport[]): number[] {
   const topology = new Topology(
     nodes.map(({ id, machine, zone }) => ({
@@ -143,12 +143,13 @@ function misplacementProblems(
   return [{
     severity: "warning",
     text: `${segments(count)} ${count === 1 ? "is" : "are"} ${where}: ${names.join(", ")}${more}`,
-    advice: "Wait before you stop a zone or a machine: the cluster moves them. " +
-      "If the number stays, look for nodes that are down, a full disk, a failing job, or segment.move.bytes.per.second=0",
+    advice: "Wait until the cluster has moved the replicas before you stop a zone or a host. " +
+      "If the count doesn't decrease, check for nodes that are down, a full disk, a failing background job, " +
+      "or segment.move.bytes.per.second=0",
   }];
 }
 
-/** Returns one problem for all partitions that lack replicas, since they lack them for the same reason. */
+/** Returns one problem for all under-replicated partitions, because they usually share the cause. */
 export function replicaProblems(
   partitions: readonly PartitionHealth[],
   { expected, present }: { expected: number; present: number },
@@ -160,42 +161,42 @@ export function replicaProblems(
   const more = short.length > NAMED_MAX ? ` and ${short.length - NAMED_MAX} more partitions` : "";
   return [{
     severity: "warning",
-    text: `${segments(count)} ${count === 1 ? "has" : "have"} too few replicas: ${names}${more}`,
+    text: `${segments(count)} ${count === 1 ? "is" : "are"} under-replicated: ${names}${more}`,
     advice: present < expected
-      ? `The cluster has ${present} of ${expected} expected nodes: start or add the others, and wait for the copies. ` +
-        `If it is smaller on purpose: walrus cli nodes expect ${present}`
-      : "Start or replace the nodes that are down. If none is, wait for the copies",
+      ? `The cluster has ${present} of ${expected} expected nodes: start or add the others, and wait for replication. ` +
+        `If the smaller size is intended, run: walrus cli nodes expect ${present}`
+      : "Start or replace the nodes that are down. If all are up, wait for replication to finish",
   }];
 }
 
-/** `false` is Kafka's default, so settings that were copied from Kafka may have it by accident. */
+/** Reports topics excluded from the backup. `false` is Kafka's default, so copied settings may have it by accident. */
 function exclusionProblems({ count, names }: ClusterView["notBackedUp"]): ClusterProblem[] {
   if (count === 0) return [];
   const more = count > names.length ? ` and ${count - names.length} more` : "";
   return [{
     severity: "note",
-    text: `not backed up, because of remote.storage.enable=false: ${names.join(", ")}${more}`,
-    advice: "A restore won't bring their messages back. If it should, set that to true",
+    text: `excluded from the backup by remote.storage.enable=false: ${names.join(", ")}${more}`,
+    advice: "A restore will not recover their messages. To include them, change the setting to true",
   }];
 }
 
-/** Returns the other problems of a partition's segments. */
+/** Reports a partition that is offline or has holes. */
 export function partitionProblems(partition: PartitionHealth): ClusterProblem[] {
   const { holes = 0, name, recovering } = partition;
   const problems: ClusterProblem[] = [];
   if (recovering) {
     problems.push({
       severity: "error",
-      text: `${name}: takes no messages until its open segment is recovered`,
-      advice: "This takes seconds. If it stays, too few replicas are there: start their nodes",
+      text: `${name}: offline for writes until its open segment is recovered`,
+      advice: "Recovery takes seconds. If it doesn't finish, start the replica nodes that are down",
     });
   }
   if (holes > 0) {
     problems.push({
       severity: "note",
-      text: `${name}: the backup that was restored lacked ${segments(holes)}, and reads fail there`,
-      advice: `Move readers behind it, or trim it: walrus cli state ${name} shows the offsets. ` +
-        "Queues and tables skip it by themselves",
+      text: `${name}: the restored backup lacked ${segments(holes)}, so reads of that range fail`,
+      advice: "Reset consumers past the range, or trim the partition. " +
+        `walrus cli state ${name} shows the offsets. Queues and key lookups skip the range`,
     });
   }
   return problems;
@@ -213,16 +214,16 @@ export function lossProblems(partitions: readonly PartitionHealth[]): ClusterPro
     text: `${names}${isMore ? " and more" : ""}: ${
       isMore ? "segments" : segments(count)
     } may have lost acknowledged messages`,
-    advice: "A leader was lost together with other replicas, or a restored backup had holes. " +
-      "Compare with your producers",
+    advice: "A leader failed together with other replicas, or a restored backup was incomplete. " +
+      "Compare the data with what your producers sent",
   }];
 }
 
-/** What is said of a restored cluster, for as long as it has a segment that the restore has ended. */
+/** The note for a restored cluster. It is shown while any segment that the restore truncated still exists. */
 export const RESTORED_NOTE: ClusterProblem = {
   severity: "note",
-  text: "the cluster was restored, and lacks what was acknowledged after the backup's moment",
-  advice: "Nothing needs a repair. If producers still have those messages, send them again",
+  text: "the cluster was restored, and lacks the messages acknowledged after the restore point",
+  advice: "No repair is needed. If producers still have those messages, resend them",
 };
 
 /** Returns a note while sealed segments move. It explains traffic that no client causes. */
@@ -231,44 +232,44 @@ export function rebalanceProblems({ rebalance }: NodeStatus): ClusterProblem[] {
   if (planned + running === 0) return [];
   const reason = misplaced > 0
     ? `${segments(misplaced)} should be on other nodes`
-    : `the emptiest node holds ${Math.round(100 * imbalance)} % less than the fullest`;
+    : `the emptiest node stores ${Math.round(100 * imbalance)} % less than the fullest`;
   return [{
     severity: "note",
     text: `sealed segments are moving: ${reason}`,
-    advice: "Nothing is at risk. The setting segment.move.bytes.per.second limits the rate",
+    advice: "No data is at risk. The setting segment.move.bytes.per.second limits the rate",
   }];
 }
 
-/** Returns what keeps the compacted partitions that a node leads from shrinking. */
+/** Returns the obstacles to compaction in the partitions that a node leads. */
 export function compactionProblems({ compaction }: NodeStatus): ClusterProblem[] {
   const { keyless, waiting } = compaction;
   return [
     ...waiting.map(({ partition, reason }): ClusterProblem => ({
       severity: "note",
-      text: `${partition}: compaction waits: ${reason}`,
-      advice: "Nothing is lost, and it goes on by itself when that is over. Until then it grows",
+      text: `${partition}: compaction is blocked: ${reason}`,
+      advice: "No data is at risk. The partition grows until compaction resumes automatically",
     })),
     ...keyless.map(({ messages, partition }): ClusterProblem => ({
       severity: "note",
-      text: `${partition}: ${messages} messages from before it was compacted have no key, and stay`,
-      advice: "If nobody needs them, trim the partition",
+      text: `${partition}: ${messages} messages predate compaction, have no key, and are retained`,
+      advice: "If they are not needed, trim the partition",
     })),
   ];
 }
 
-/** Returns what a node can't do for old data. */
+/** Reports a node that can't read offloaded segments. */
 export function tieredStorageProblems({ id, tieredStorage: report }: NodeStatus): ClusterProblem[] {
   if (!report.hasBucket && report.offloadedSegments > 0) {
     return [{
       severity: "error",
-      text: `node ${id} has no bucket, and ${report.offloadedSegments} segments are only in one`,
-      advice: "Start it with --bucket. Until then it can't read them",
+      text: `node ${id} has no bucket, and cannot read ${report.offloadedSegments} offloaded segments`,
+      advice: "Restart it with --bucket",
     }];
   }
   return [];
 }
 
-/** Returns what stops the queues of the partitions that a node leads. */
+/** Returns the blocked queues in the partitions that a node leads. */
 export function queueProblems({ queues }: NodeStatus): ClusterProblem[] {
   return queues.flatMap(
     ({ isFull, problem, queue, topic }): ClusterProblem[] => {
@@ -277,8 +278,8 @@ export function queueProblems({ queues }: NodeStatus): ClusterProblem[] {
         return [{ severity: "note", text, advice: 'See "Jobs wait in a queue" in OPERATIONS.md' }];
       }
       const text =
-        `${topic}: queue ${queue} has too many delayed messages, and gives out no newer ones`;
-      const advice = "It goes on when some are done. More partitions hold more of them";
+        `${topic}: queue ${queue} has too many delayed messages, and delivers no newer ones`;
+      const advice = "Delivery resumes when some are acknowledged. Add partitions to raise the limit";
       return isFull ? [{ severity: "note", text, advice }] : [];
     },
   );

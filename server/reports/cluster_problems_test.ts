@@ -25,13 +25,13 @@ Deno.test("nodeProblems() finds nodes that are down, being removed, or still joi
     node(4, { role: "learner" }),
   ], 1).map(({ advice, text }) => `${text}. ${advice}`);
   strictEqual(problems.length, 4);
-  match(problems[0]!, /node 1 knows no leader/);
+  match(problems[0]!, /node 1 has no Raft leader/);
   match(problems[1]!, /node 1 can't reach node 2.*the log of node 1 .*walrus cli remove-node 2$/);
-  match(problems[2]!, /node 3 is being removed.*holds 2/);
+  match(problems[2]!, /node 3 is being removed.*has 2 replicas/);
   match(problems[3]!, /node 4 is still catching up/);
   const lost = node(3, { isDraining: true, isDeclaredLost: true });
   const [first] = nodeProblems([node(1, { role: "leader" }), lost], 1);
-  match(first!.text, /node 3 is being removed, and was given up/);
+  match(first!.text, /node 3 is being removed, and was declared lost/);
   const eight = Array.from(
     { length: 8 },
     (_, i) => node(i + 1, { role: i === 0 ? "leader" : i < 7 ? "voter" : "learner" }),
@@ -39,18 +39,18 @@ Deno.test("nodeProblems() finds nodes that are down, being removed, or still joi
   deepStrictEqual(nodeProblems(eight, 1), [], "the eighth stays a learner");
 });
 
-Deno.test("partitionProblems() tells what is wrong with a partition's segments", () => {
+Deno.test("partitionProblems() reports offline partitions and holes", () => {
   const well = { under_replicated_segments: 0, lossy_segments: 0, recovering: false };
   deepStrictEqual(partitionProblems({ name: "logs", ...well }), []);
   const ill = { under_replicated_segments: 2, lossy_segments: 1, recovering: true, holes: 1 };
   const problems = partitionProblems({ name: "logs/3", ...ill });
   deepStrictEqual(problems.map(({ severity, text }) => `${severity} ${text}`), [
-    "error logs/3: takes no messages until its open segment is recovered",
-    "note logs/3: the backup that was restored lacked 1 segment, and reads fail there",
+    "error logs/3: offline for writes until its open segment is recovered",
+    "note logs/3: the restored backup lacked 1 segment, so reads of that range fail",
   ]);
 });
 
-Deno.test("lossProblems() makes one note of all partitions that may have lost messages", () => {
+Deno.test("lossProblems() returns one note for all partitions with possible data loss", () => {
   const lossy = { under_replicated_segments: 0, lossy_segments: 1, recovering: false };
   const textsOf = (...names: string[]) =>
     lossProblems(names.map((name) => ({ name, ...lossy }))).map(({ text }) => text);
@@ -61,7 +61,7 @@ Deno.test("lossProblems() makes one note of all partitions that may have lost me
   ]);
 });
 
-Deno.test("replicaProblems() makes one problem of all partitions that lack replicas", () => {
+Deno.test("replicaProblems() returns one problem for all under-replicated partitions", () => {
   const well = { under_replicated_segments: 0, lossy_segments: 0, recovering: false };
   const lacking = (count: number) =>
     Array.from({ length: count }, (_, i) => ({
@@ -73,8 +73,8 @@ Deno.test("replicaProblems() makes one problem of all partitions that lack repli
     replicaProblems([{ name: "well", ...well }, ...lacking(count)], { expected: 3, present: 3 })
       .map(({ text }) => text);
   deepStrictEqual(textsOf(0), []);
-  deepStrictEqual(textsOf(1), ["1 segment has too few replicas: logs/0"]);
+  deepStrictEqual(textsOf(1), ["1 segment is under-replicated: logs/0"]);
   deepStrictEqual(textsOf(10_000), [
-    "10000 segments have too few replicas: logs/0, logs/1, logs/2 and 9997 more partitions",
+    "10000 segments are under-replicated: logs/0, logs/1, logs/2 and 9997 more partitions",
   ]);
 });

@@ -1,7 +1,7 @@
 /**
- * How far groups lag, for monitoring. Only the node that coordinates groups tells, so that each group is reported once.
- * The numbers are at most {@link AGE_MS_MAX} old when somebody asks for the first time after that, unless other nodes
- * don't answer: monitoring needs the node's other numbers just then.
+ * Consumer lag metrics. Only the group coordinator reports them, so each group appears once. A scrape refreshes values
+ * that are older than {@link AGE_MS_MAX}. If other nodes don't respond, it returns stale values instead of blocking,
+ * because the node's other metrics matter most during an outage.
  *
  * @module
  */
@@ -10,28 +10,28 @@ import { type Clock, sleep } from "../../world/mod.ts";
 import type { GroupReport } from "../common/mod.ts";
 import { counter, defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
 
-/** Groups are looked at no more often, milliseconds. It takes a call to every node. */
+/** Minimum interval between refreshes, in milliseconds. A refresh costs an RPC to every node. */
 const AGE_MS_MAX = 5000;
-/** Whoever asks waits no longer for it, milliseconds. */
+/** Maximum time that a scrape waits for a refresh, in milliseconds. */
 const WAIT_MS_MAX = 200;
-/** Pairs of a group and a topic. Those with the largest lag are reported. */
+/** Maximum number of (group, topic) pairs to report. Those with the largest lag are chosen. */
 export const LAGS_MAX = 1000;
 
-/** How far groups lag. */
+/** The lag of all groups. */
 export interface GroupLagList {
-  /** Numbers of all groups and their members. */
+  /** Total number of groups and of members. */
   groups: number;
   members: number;
-  /** Messages that a group has not consumed in a topic. With many groups only those that lag most. */
+  /** Lag by group and topic, largest first, at most {@link LAGS_MAX} rows. */
   lags: { group: string; topic: string; lag: number; missed: number; members: number }[];
 }
 
-/** What the numbers come from. */
+/** Dependencies of {@link GroupLags}. */
 export interface GroupLagsParts {
   readonly clock: Clock;
   readonly isCoordinator: () => boolean;
   readonly reports: () => Promise<readonly GroupReport[]>;
-  /** Trimmed records that the group's commits have passed. */
+  /** Returns the number of deleted records that the group's commits have skipped. */
   readonly skipped: (group: string, topic: string) => number;
 }
 
@@ -39,11 +39,11 @@ export interface GroupLagsParts {
 export class GroupLags {
   readonly #parts: GroupLagsParts;
   #known: { lags: GroupLagList; atMs: number } | null = null;
-  #looking: Promise<void> | null = null;
+  #refreshing: Promise<void> | null = null;
   readonly metrics: Metrics = [
     defineRowMetrics({ rows: async () => [await this.now()].filter((list) => list !== null) }, {
       walrus_consumer_groups: gauge(
-        "Consumer groups. Only the group coordinator reports groups.",
+        "Number of consumer groups. Only the group coordinator reports it.",
         (list) => list.groups,
       ),
     }),
@@ -72,13 +72,13 @@ export class GroupLags {
     this.#parts = parts;
   }
 
-  /** `null`: another node coordinates groups, or nothing is known yet. Never rejects. */
+  /** Returns the lag, or `null` if this node isn't the coordinator or has no values yet. Never rejects. */
   async now(): Promise<GroupLagList | null> {
     const { clock, isCoordinator } = this.#parts;
     if (!isCoordinator()) return this.#known = null;
     if (clock.nowMs() - (this.#known?.atMs ?? -Infinity) > AGE_MS_MAX) {
-      this.#looking ??= this.#look().finally(() => this.#looking = null);
-      await Promise.race([this.#looking, sleep(clock, WAIT_MS_MAX)]);
+      this.#refreshing ??= this.#look().finally(() => this.#refreshing = null);
+      await Promise.race([this.#refreshing, sleep(clock, WAIT_MS_MAX)]);
     }
     return this.#known?.lags ?? null;
   }
@@ -93,12 +93,12 @@ export class GroupLags {
       const lags = lagsOf(await reports(), skipped);
       this.#known = { lags, atMs: clock.nowMs() };
     } catch {
-      // No majority answers. What was known gets older.
+      // No majority is reachable. Keep the stale values.
     }
   }
 }
 
-/** Sums up the lag of each group in each topic. */
+/** Sums the lag of each group by topic. */
 export function lagsOf(
   reports: readonly GroupReport[],
   skipped: GroupLagsParts["skipped"],
@@ -111,7 +111,7 @@ export function lagsOf(
         { group, topic, lag: 0, missed: skipped(group, topic), members: members.length };
       byTopic.set(topic, row);
       row.lag += lag;
-      // The lag doesn't count trimmed records.
+      // The lag excludes records below the log start offset.
       row.missed += Math.max(0, end! - committed! - lag);
     }
     return [...byTopic.values()];

@@ -11,7 +11,7 @@ function groupWith(group: string, lags: readonly (number | null)[]): GroupReport
   return { ...NOBODY, group, positions };
 }
 
-Deno.test("lagsOf() adds up partitions, and reports the groups that lag most", () => {
+Deno.test("lagsOf() sums over partitions, and reports the groups with the largest lag", () => {
   const groups = Array.from({ length: LAGS_MAX }, (_, i) => groupWith(`g${i}`, [0]));
   const { groups: count, lags } = lagsOf([
     ...groups,
@@ -23,7 +23,7 @@ Deno.test("lagsOf() adds up partitions, and reports the groups that lag most", (
   assert.deepEqual(lags[0], { group: "slow", topic: "t", lag: 7, missed: 2, members: 0 });
 });
 
-Deno.test("GroupLags asks other nodes now and then, and never waits long for them", async () => {
+Deno.test("GroupLags caches its values, and bounds the wait for a refresh", async () => {
   const clock = new SimClock();
   let isCoordinator = true;
   let answer = () => Promise.resolve([groupWith("g", [1])]);

@@ -3,15 +3,15 @@
  *
  * | key | value |
  * | --- | ----- |
- * | `group` | its name |
- * | `kind` | the protocol of its members, `classic` or `consumer`; null: it never had any |
- * | `state` | `empty`, `joining`, `syncing` or `stable` (groups/classic_group.ts) |
- * | `members` | [{`id`, `client`, `host`}]. At most 4 MiB of them |
- * | `positions` | for each partition where it has committed something, or that a member has: {`topic`, `partition`} and these keys: |
- * | … `committed`, `committed_ms` | the next offset to consume; when a Kafka client has committed it. Null: nothing was committed |
- * | … `end`, `lag` | the next offset to come; messages between both that are not trimmed. Null: the partition's leader doesn't answer |
- * | … `member` | id of the member that has the partition; null: none |
- * | `lag` | the sum over all partitions; null if one of them isn't known |
+ * | `group` | the group id |
+ * | `kind` | the group protocol, `classic` or `consumer`; null if the group never had members |
+ * | `state` | `empty`, `joining`, `syncing` or `stable` (features/groups/classic_group.ts) |
+ * | `members` | [{`id`, `client`, `host`}], at most 4 MiB in total |
+ * | `positions` | for each partition that has a committed offset or is assigned: {`topic`, `partition`} and these keys: |
+ * | … `committed`, `committed_ms` | the committed offset, and the time of a Kafka client's commit; null without a commit |
+ * | … `end`, `lag` | the high watermark, and the retained messages between both offsets; null if the leader doesn't respond |
+ * | … `member` | id of the member that is assigned the partition, or null |
+ * | `lag` | the sum over all partitions; null if any lag is unknown |
  *
  * @module
  */
@@ -21,34 +21,34 @@ import type { StoredOffset } from "../features/groups/offsets/mod.ts";
 import type { MembersReport } from "../features/groups/mod.ts";
 import { logStartOffsetOf, type PartitionInfo, partitionName } from "../metadata/mod.ts";
 
-/** What the report is made from. */
+/** Input of {@link groupsReport}. */
 export interface GroupsView {
-  /** All positions to be reported. */
+  /** The committed offsets to report. */
   readonly positions: readonly StoredOffset[];
   readonly members: readonly MembersReport[];
   readonly partitionNow: (name: string) => PartitionInfo | undefined;
-  /** The next offset to come, for partitions whose leaders have answered. */
+  /** High watermarks of the partitions whose leaders responded. */
   readonly ends: ReadonlyMap<string, { readonly next: number }>;
-  /** Called now and then. Others get their turn. */
-  readonly pause: () => Promise<void> | undefined;
+  /** Called periodically to yield to the event loop. */
+  readonly maybeYield: () => Promise<void> | undefined;
 }
 
-/** Groups and partitions between two calls of `pause`. */
+/** Number of rows to process between calls of `maybeYield`. */
 const ROWS_PER_CHECK = 1000;
 
-/** Lists positions, of which there may be a million: some hundred groups that all read ten thousand partitions. */
+/** Collects committed offsets, yielding periodically. 100 groups on 10,000 partitions have a million of them. */
 export async function collectGroupOffsets(
   all: Iterable<StoredOffset>,
-  { pause }: Pick<GroupsView, "pause">,
+  { maybeYield }: Pick<GroupsView, "maybeYield">,
 ): Promise<StoredOffset[]> {
   const positions: StoredOffset[] = [];
   for (const position of all) {
-    if (positions.push(position) % ROWS_PER_CHECK === 0) await pause();
+    if (positions.push(position) % ROWS_PER_CHECK === 0) await maybeYield();
   }
   return positions;
 }
 
-/** All partitions that the report is about, by name. */
+/** Returns the names of all partitions in the report. */
 export function reportedPartitions(
   { members, positions }: Pick<GroupsView, "members" | "positions">,
 ): Set<string> {
@@ -59,9 +59,9 @@ export function reportedPartitions(
   return names;
 }
 
-/** Makes the reports, sorted by name. */
+/** Builds one report per group, sorted by group id. */
 export async function groupsReport(view: GroupsView): Promise<GroupReport[]> {
-  const { members, partitionNow, pause, positions } = view;
+  const { members, partitionNow, maybeYield, positions } = view;
   const rows = new Map<string, Map<string, GroupOffset>>();
   let made = 0;
   const put = (group: string, name: string, position: Position) => {
@@ -70,17 +70,17 @@ export async function groupsReport(view: GroupsView): Promise<GroupReport[]> {
     const own = rows.get(group) ?? new Map<string, GroupOffset>();
     rows.set(group, own.set(name, rowOf(known, view.ends.get(name)?.next ?? null, position)));
   };
-  for (const { cursor, note, offset, partition } of positions) {
-    if (++made % ROWS_PER_CHECK === 0) await pause();
+  for (const { groupId, commitMetadata, offset, partition } of positions) {
+    if (++made % ROWS_PER_CHECK === 0) await maybeYield();
     if (partitionNow(partition.name)?.topicEpoch !== partition.topicEpoch) continue;
-    const committed_ms = note?.committedMs ?? null;
-    put(cursor, partition.name, { committed: offset, committed_ms, member: null });
+    const committed_ms = commitMetadata?.committedMs ?? null;
+    put(groupId, partition.name, { committed: offset, committed_ms, member: null });
   }
   const heads = new Map<string, Omit<GroupReport, "positions" | "lag">>();
   for (const { group, members: each, ...head } of members) {
     for (const { id, partitions } of each) {
       for (const name of namesOf(partitions)) {
-        if (++made % ROWS_PER_CHECK === 0) await pause();
+        if (++made % ROWS_PER_CHECK === 0) await maybeYield();
         const { committed = null, committed_ms = null } = rows.get(group)?.get(name) ?? {};
         put(group, name, { committed, committed_ms, member: id });
       }
@@ -97,7 +97,7 @@ export async function groupsReport(view: GroupsView): Promise<GroupReport[]> {
     const head = heads.get(group) ?? { group, kind: null, state: "empty", members: [] };
     reports.push({ ...head, positions: own, lag: totalLagOf(own) });
     if ((made += own.length) < ROWS_PER_CHECK) continue;
-    await pause();
+    await maybeYield();
     made = 0;
   }
   return reports;
@@ -107,13 +107,13 @@ type Position = Pick<GroupOffset, "committed" | "committed_ms" | "member">;
 
 function rowOf(partition: PartitionInfo, end: number | null, position: Position): GroupOffset {
   const { committed } = position;
-  // Trimmed messages are gone: the group goes on with the first one that is left.
+  // A group behind the log start offset resumes there.
   const next = committed === null ? null : Math.max(committed, logStartOffsetOf(partition));
   const lag = next === null || end === null ? null : Math.max(0, end - next);
   return { topic: partition.topic.name, partition: partition.index, ...position, end, lag };
 }
 
-/** Returns the lag of a group with these positions; `null` if that of one of them is unknown. */
+/** Returns a group's total lag, or `null` if the lag of any partition is unknown. */
 export function totalLagOf(rows: readonly GroupOffset[]): number | null {
   let sum = 0;
   for (const { committed, lag } of rows) {

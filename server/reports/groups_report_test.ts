@@ -15,30 +15,30 @@ function view({ ends = {} as Record<string, number> } = {}) {
   return {
     ends: new Map(Object.entries(ends).map(([name, next]) => [name, { next }])),
     partitionNow: (name: string) => state.partitions.get(name),
-    pause: () => Promise.resolve(),
+    maybeYield: () => Promise.resolve(),
   };
 }
 
-function position(cursor: string, name: string, offset: number): StoredOffset {
+function position(groupId: string, name: string, offset: number): StoredOffset {
   const { topicEpoch } = view().partitionNow(name) ?? { topicEpoch: 1 };
-  return { cursor, partition: { name, topicEpoch }, offset, note: null, storedAt: 0 };
+  return { groupId, partition: { name, topicEpoch }, offset, commitMetadata: null, storedAt: 0 };
 }
 
 const MEMBER = { id: "m", client: "app", host: "::1" };
 
-Deno.test("groupsReport() counts what is there and not consumed", async () => {
+Deno.test("groupsReport() counts retained, unconsumed messages as lag", async () => {
   const positions = [position("g", "t", 4), position("g", "t/1", 2)];
   const report = (ends: Record<string, number>) =>
     groupsReport({ ...view({ ends }), positions, members: [] });
   const [group] = await report({ t: 10, "t/1": 8 });
-  // The group was at 2 of its second partition, and goes on at 5.
+  // The group committed offset 2 in the second partition, and resumes at 5.
   assert.deepEqual(group!.positions.map(({ lag }) => lag), [6, 3]);
   assert.equal(group!.lag, 9);
-  // The leader of the other partition doesn't answer.
+  // The leader of the other partition doesn't respond.
   assert.equal((await report({ t: 10 }))[0]!.lag, null);
 });
 
-Deno.test("groupsReport() has the partitions of members, also where nothing was committed", async () => {
+Deno.test("groupsReport() includes assigned partitions without a committed offset", async () => {
   const members: MembersReport[] = [
     {
       group: "g",
@@ -64,13 +64,13 @@ Deno.test("groupsReport() has the partitions of members, also where nothing was 
   assert.equal(own!.lag, 0);
 });
 
-Deno.test("groupsReport() lets others have their turn, however many positions there are", async () => {
+Deno.test("groupsReport() yields periodically, for any number of committed offsets", async () => {
   let pauses = 0;
-  const pause = () => Promise.resolve(void pauses++);
+  const maybeYield = () => Promise.resolve(void pauses++);
   const all = Array.from({ length: 2000 }, (_, i) => position(`g${i}`, "t", 1));
-  const positions = await collectGroupOffsets(all, { pause });
+  const positions = await collectGroupOffsets(all, { maybeYield });
   assert.deepEqual([positions.length, pauses], [2000, 2]);
-  const groups = await groupsReport({ ...view({ ends: { t: 4 } }), positions, members: [], pause });
-  // It counts each position's lag, and then puts those of each group in order.
+  const groups = await groupsReport({ ...view({ ends: { t: 4 } }), positions, members: [], maybeYield });
+  // It computes the lag of each offset, and then sorts the offsets of each group.
   assert.deepEqual([groups.length, pauses], [2000, 6]);
 });

@@ -8,7 +8,7 @@ import { spanText } from "./backup_problems.ts";
 import type { NodeStatus } from "./node_status.ts";
 import type { ClusterProblem } from "./problem.ts";
 
-/** Returns one problem for each such job of a node. */
+/** Returns one problem for each failing or stalled job of a node. */
 export function jobProblems({ id, jobs }: NodeStatus): ClusterProblem[] {
   return jobs.flatMap(({ name, problem, state }) => {
     if (problem === null) return [];

@@ -1,5 +1,5 @@
 /**
- * Turns the limits that are nearly reached into problems for `check`. Each part declares its own limits
+ * Turns limits with high usage into problems for `check`. Each component declares its own limits
  * (metrics/definitions.ts).
  *
  * @module
@@ -8,10 +8,10 @@
 import type { NodeStatus } from "./node_status.ts";
 import type { ClusterProblem } from "./problem.ts";
 
-/** `check` and the alert warn above this share of a limit. One user is refused from two thirds on (quotas/shares.ts). */
+/** Usage above which `check` and the alert warn. A single user is rejected at two thirds (quotas/shares.ts). */
 export const LIMIT_WARNING_RATIO = 0.5;
 
-/** Returns the limits that are more than half used. A warning becomes an error beyond its limit. */
+/** Reports the limits that are more than half used. A warning becomes an error when usage exceeds the limit. */
 export function limitProblems(
   nodes: readonly Pick<NodeStatus, "id" | "limits">[],
 ): ClusterProblem[] {

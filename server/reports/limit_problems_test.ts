@@ -11,7 +11,7 @@ import { emptyReport } from "../features/queues/queue_reports.ts";
 import { limitProblems } from "./limit_problems.ts";
 import { metadataMetrics } from "./metadata_metrics.ts";
 
-/** What `check` says if these nodes all have these limits. */
+/** Returns the output of `check` for nodes that all report these limits. */
 async function problemsOf(metrics: Metrics, nodes = [2]): Promise<string[]> {
   const registry = new MetricRegistry();
   registry.register({ metrics });
@@ -21,7 +21,7 @@ async function problemsOf(metrics: Metrics, nodes = [2]): Promise<string[]> {
   );
 }
 
-Deno.test("limitProblems() warns for each node above half of a limit, and reports its end as an error", async () => {
+Deno.test("limitProblems() warns for each node above half of a limit, and reports an exceeded limit as an error", async () => {
   const at = (used: number, severity: Limit["severity"] & string) =>
     problemsOf([{ limit: "x", what: "x", advice: "", severity, max: 4, use: () => ({ used }) }], [
       2,
@@ -41,7 +41,7 @@ Deno.test("limitProblems() names the largest group", async () => {
     group: { id: `g${memberCount}`, memberCount },
   }));
   assert.deepEqual(await problemsOf([memberLimit(() => groups.values())]), [
-    "note: node 2 is at 60 % of the limit on members of one group, group g6000",
+    "note: node 2 is at 60 % of the limit on members per group, group g6000",
   ]);
 });
 
@@ -72,7 +72,7 @@ Deno.test("limitProblems() counts delayed messages by partition", async () => {
   assert.match((await problemsOf(meter.metrics)).join(), /75 % .* delayed .*, topic t, queue q$/);
 });
 
-Deno.test("limitProblems() names a limit of the cluster once", async () => {
+Deno.test("limitProblems() lists a cluster-wide limit once", async () => {
   const state = new MetadataState();
   state.apply(registration(1), []);
   state.apply(creation([1]), []);
@@ -110,7 +110,7 @@ Deno.test("limitProblems() warns of the limits of queues, users and ACLs", async
     [
       "60 % queues",
       "80 % partitions of all queues",
-      "60 % queues of one topic",
+      "60 % queues per topic",
       "60 % users",
       "90 % ACLs",
     ],

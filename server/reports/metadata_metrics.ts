@@ -1,5 +1,5 @@
 /**
- * The metrics and limits that follow from metadata alone. All nodes report the same values.
+ * The metrics and limits that are derived from metadata. All nodes report the same values.
  *
  * @module
  */
@@ -22,7 +22,7 @@ import {
   WRITABLE_SEGMENT_NUMBER_MAX,
 } from "../metadata/mod.ts";
 
-/** Declares them. A node with a small budget, `memoryBytes`, has lower limits for partitions. */
+/** Declares the metadata metrics and limits. A small memory budget, `memoryBytes`, lowers the partition limits. */
 export function metadataMetrics(state: () => MetadataState, memoryBytes: number): Metrics {
   const sum = (of: (partition: PartitionInfo) => number) =>
     state().partitions.values().reduce((total, partition) => total + of(partition), 0);
@@ -31,22 +31,22 @@ export function metadataMetrics(state: () => MetadataState, memoryBytes: number)
     limit: "partitions",
     what: "partitions",
     advice:
-      "At the limit no topic can be created. Delete topics, raise --memory to 1 GiB, or use a second cluster",
+      "At the limit, topic creation fails. Delete topics, increase --memory to 1 GiB, or use a second cluster",
     max: Math.min(CLUSTER_PARTITIONS_MAX, affordable),
     use: () => ({ used: state().partitions.size }),
   }, {
     limit: "metadata_bytes",
-    what: "the size of metadata",
-    advice: "From 75 % on, segment.ms seals no segments. At 100 % no node can join. " +
-      "Delete old segments, or offload them with local.retention.ms, so that they are folded",
+    what: "metadata size",
+    advice: "Above 75 %, segment.ms no longer rolls segments. At the limit, no node can join. " +
+      "Delete old segments, or offload them with local.retention.ms, which moves their metadata to the bucket",
     severity: "warning",
     max: MAX_SNAPSHOT_BYTES,
     use: () => ({ used: estimatedSnapshotBytes(state()) }),
   }, {
     limit: "segment_numbers",
-    what: "segment numbers of one partition",
+    what: "segment numbers per partition",
     advice:
-      "At 100 % it is read-only. Raise segment.bytes and segment.ms, or move to a topic with another name",
+      "At the limit, the partition is read-only. Increase segment.bytes and segment.ms, or migrate to a new topic name",
     severity: "warning",
     max: WRITABLE_SEGMENT_NUMBER_MAX,
     use: () =>
@@ -57,31 +57,31 @@ export function metadataMetrics(state: () => MetadataState, memoryBytes: number)
   }, {
     limit: "queues",
     what: "queues",
-    advice: "At the limit no queue can be created. Delete unused ones",
+    advice: "At the limit, queue creation fails. Delete unused queues",
     max: CLUSTER_QUEUES_MAX,
     use: () => ({ used: state().queues.count }),
   }, {
     limit: "queue_partitions",
     what: "partitions of all queues",
-    advice: "At the limit no queue can be created. Delete unused ones, or raise --memory to 2 GiB",
+    advice: "At the limit, queue creation fails. Delete unused queues, or increase --memory to 2 GiB",
     max: Math.min(QUEUE_PARTITIONS_MAX, affordable),
     use: () => ({ used: state().queues.partitionCount }),
   }, {
     limit: "topic_queues",
-    what: "queues of one topic",
-    advice: "At the limit that topic gets no new queue. walrus cli queues lists them",
+    what: "queues per topic",
+    advice: "At the limit, queue creation fails for that topic. List queues with walrus cli queues",
     max: TOPIC_QUEUES_MAX,
     use: () => ({ used: state().queues.queuesPerTopicMax }),
   }, {
     limit: "users",
     what: "users",
-    advice: "At the limit no user can be added. Remove unused ones",
+    advice: "At the limit, user creation fails. Remove unused users",
     max: USERS_MAX,
     use: () => ({ used: state().users.byName.size }),
   }, {
     limit: "acls",
     what: "ACLs",
-    advice: "At the limit none can be added. Use prefixes, such as logs*",
+    advice: "At the limit, ACL creation fails. Use prefixed patterns, such as logs*",
     max: ACLS_MAX,
     use: () => ({ used: state().users.aclCount }),
   }];
@@ -91,7 +91,7 @@ export function metadataMetrics(state: () => MetadataState, memoryBytes: number)
       walrus_cluster_partitions: gauge("Partitions in the cluster.", () => state().partitions.size),
       walrus_cluster_segments: gauge("Segments in the cluster.", () => sum(totalSegmentsOf)),
       walrus_metadata_segment_entries: gauge(
-        "Segment entries in metadata. One entry can stand for a range of offloaded segments.",
+        "Segment entries in metadata. One entry can represent a range of offloaded segments.",
         () => sum(({ segments }) => segments.length),
       ),
     }),

@@ -1,5 +1,5 @@
 /**
- * Counts the segments whose replicas share a zone or a machine needlessly: for `check` and the metrics.
+ * Counts misplaced segments for `check` and the metrics. Their replicas share a zone or a host although they need not.
  *
  * @module
  */
@@ -8,24 +8,24 @@ import type { MetadataState, PartitionInfo } from "../metadata/mod.ts";
 import type { Misplacement, Topology } from "../cluster/placement/mod.ts";
 import { defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
 
-/** Number of partitions that are named for each kind. */
+/** Maximum number of partitions to name for each kind of failure domain. */
 const NAMED_MAX = 3;
 
 /** The segments with one kind of misplacement. */
 export interface MisplacedCount {
   segments: number;
   partitions: number;
-  /** The first of these partitions. */
+  /** The names of the first few affected partitions. */
   readonly names: string[];
 }
 
-/** What the count needs besides metadata. */
+/** Inputs of the count, besides metadata. */
 export interface PlacementView {
   topology: () => Topology;
   isLost: (node: number) => boolean;
 }
 
-/** Counts for one report. Lost and draining nodes are no better place, so a zone that is down makes nothing misplaced. */
+/** Counts for one report. Lost and draining nodes are no candidates, so a zone outage makes no segment misplaced. */
 export class MisplacedSegments {
   readonly counts: Readonly<Record<"zone" | "machine", MisplacedCount>> = {
     zone: { segments: 0, partitions: 0, names: [] },
@@ -33,7 +33,7 @@ export class MisplacedSegments {
   };
   readonly #topology: Topology;
   readonly #candidates: readonly number[];
-  /** Metadata has one array for all equal replica sets. */
+  /** Results by replica set. Metadata interns replica sets, so the array works as a key. */
   readonly #known: Map<readonly number[], Misplacement | null> = new Map();
 
   constructor({ draining, nodes }: MetadataState, { isLost, topology }: PlacementView) {
@@ -41,7 +41,7 @@ export class MisplacedSegments {
     this.#candidates = [...nodes.keys()].filter((id) => !draining.has(id) && !isLost(id));
   }
 
-  /** Counts the partition's segments, unless a client has assigned its replicas. */
+  /** Counts the partition's segments, unless it has an explicit replica assignment. */
   add({ assigned, name, segments }: PartitionInfo): void {
     if (assigned !== undefined) return;
     let zone = 0, machine = 0;
@@ -77,7 +77,7 @@ export function placementMetrics(metadata: () => MetadataState, view: PlacementV
   };
   return [defineRowMetrics({ rows, labels: ["domain"] }, {
     walrus_misplaced_segments: gauge(
-      "Segments of the cluster whose replicas share a failure domain (zone or machine) needlessly.",
+      "Segments whose replicas share a failure domain (zone or machine) although a better placement exists.",
       ({ segments }) => segments,
     ),
   })];

@@ -1,5 +1,8 @@
 /**
- * The reports of a node about itself and the cluster: `STATE` and `METRICS`, its status, topics, nodes and groups, each in a file with a table of its keys, and what is wrong with a cluster. Reports change nothing.
+ * Read-only status reports about a node and the cluster: `STATE` and `METRICS`, node status, topics, nodes, groups and
+ * transactions. The `*_problems.ts` files derive the findings of `walrus cli check` from them.
+ *
+ * Uses features, cluster, partitions and metadata. The broker calls it.
  *
  * @module
  */

@@ -1,8 +1,8 @@
 /**
- * The status of one node: what `check`, the console and `GET /v1/nodes` need from it, such as error texts and the names
- * of affected partitions. Nodes exchange it by RPC. Its fields have the types of the parts that report them.
+ * The status of one node, for `check`, the console and `GET /v1/nodes`. It has details such as error messages and the
+ * names of affected partitions. Nodes exchange it by RPC. Each field's type belongs to the component that reports it.
  *
- * It is no list of metrics. Those are in the registry (metrics/mod.ts), and need no field here.
+ * Metrics are separate. They are declared in the registry (metrics/mod.ts), and need no field here.
  *
  * @module
  */
@@ -35,10 +35,10 @@ import { defineService, type Endpoints, type Peers, rpc, serve } from "../rpc/mo
 import { type TieredStorageReport, tieredStorageReport } from "./tiered_storage_report.ts";
 import type { WaitingPartition } from "./transactions_report.ts";
 
-/** A node's connection to the bucket, and the cluster's backup as the node has heard of it last. */
+/** A node's bucket health, and the last backup status that it received. */
 export type BucketReport = BucketHealth & BackupStatus;
 
-/** What a node says about itself. */
+/** The status that a node reports about itself. */
 export interface NodeStatus {
   readonly id: number;
   readonly clusterId: string;
@@ -49,15 +49,15 @@ export interface NodeStatus {
   readonly raftLeader: number | null;
   readonly nodeCount: number;
   readonly isDiskFull: boolean;
-  /** `null` while the storage works. After a failure, the node's view of other nodes is outdated. */
+  /** The storage error, or `null`. After a storage failure, the node's view of its peers is stale. */
   readonly storageFailure: string | null;
   readonly storedBytes: number;
   readonly appends: AppendReport;
-  /** The most records that a follower lacks in a segment that this node leads. */
+  /** The largest follower lag, in records, among the segments that this node leads. */
   readonly replicationLag: number;
-  /** A restore has written the node's directory, and the node has had no bucket since. */
+  /** Whether the data directory was restored, and the node has had no bucket since. */
   readonly awaitsBucket: boolean;
-  /** `null`: the node has no bucket. */
+  /** `null` if the node has no bucket. */
   readonly bucket: BucketReport | null;
   readonly tieredStorage: TieredStorageReport;
   readonly jobs: readonly BackgroundJobReport[];
@@ -68,7 +68,7 @@ export interface NodeStatus {
   readonly limits: readonly LimitReport[];
 }
 
-/** What the status reads. */
+/** The sources of a node's status. */
 export interface StatusParts {
   config: NodeConfig;
   identity: Identity;
@@ -80,7 +80,7 @@ export interface StatusParts {
   meter: AppendMeter;
   registry: MetricRegistry;
   clock: Pick<Clock, "nowMs">;
-  /** When the node has started, by `clock`. */
+  /** The node's start time, by `clock`. */
   startedMs: number;
   isDiskFull: () => boolean;
   jobs: Pick<BackgroundJobs, "report">;
@@ -90,7 +90,7 @@ export interface StatusParts {
   queues: () => Promise<readonly QueueRow[]>;
 }
 
-/** Returns this node's status. It waits only at its end, so the scheduler charges nearly all work to its caller. */
+/** Returns this node's status. It awaits only at the end, so the scheduler charges nearly all work to the caller. */
 export async function nodeStatus(
   parts: StatusParts,
   openTransactions: readonly WaitingPartition[],
@@ -133,14 +133,14 @@ export function nodeMetrics(parts: StatusParts): Metrics {
       labels: ["version", "backend", "durability"],
     }, {
       walrus_node_info: gauge(
-        "Always 1. The labels have the version, the disk backend and the fsync policy.",
+        "Always 1. The labels carry the version, the disk backend and the fsync policy.",
         () => 1,
       ),
     }),
     defineMetrics({
-      walrus_disk_full: gauge("1 if a recent write found the disk full.", parts.isDiskFull),
+      walrus_disk_full: gauge("1 if a recent write failed on a full disk.", parts.isDiskFull),
       walrus_authentication_required: gauge(
-        "1 if clients must authenticate. With 0, whoever reaches the node has full access.",
+        "1 if clients must authenticate. If 0, any client has full access.",
         () => config.passwords?.areNeeded === true || metadata().users.byName.size > 0,
       ),
     }),
@@ -156,7 +156,7 @@ export function serveStatus(report: () => Promise<NodeStatus>): Endpoints {
   return serve(STATUS_RPC, { report });
 }
 
-/** Returns the status of each of these nodes that answers. */
+/** Fetches the status of each node, and omits the nodes that don't respond. */
 export async function statusesOf(
   peers: Pick<Peers, "call">,
   nodes: readonly number[],

@@ -1,5 +1,5 @@
 /**
- * The report of all nodes.
+ * The report of all nodes: addresses, Raft roles, liveness and replica counts.
  *
  * @module
  */
@@ -48,7 +48,7 @@ function roleOf(id: number, raft: RaftStatus): NodeReport["role"] {
   return [...raft.config.learners].includes(id) ? "learner" : "none";
 }
 
-/** Declares whether this node reaches each of the `others`. */
+/** Declares the metric for the reachability of each peer. */
 export function peerMetrics(others: () => number[], isLive: (node: number) => boolean): Metrics {
   return [defineRowMetrics({ rows: () => others().map((node) => ({ node })), labels: ["node"] }, {
     walrus_peer_up: gauge("1 if this node can reach another node.", ({ node }) => isLive(node)),

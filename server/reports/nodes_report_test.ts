@@ -4,7 +4,7 @@ import type { RaftStatus } from "../../raft/mod.ts";
 import { nodesReport } from "./nodes_report.ts";
 import { registration, stateAfter } from "../../tests/helpers/metadata/mod.ts";
 
-Deno.test("nodesReport() shows which nodes are being removed, and which were given up", () => {
+Deno.test("nodesReport() shows which nodes are draining, and which were declared lost", () => {
   const state = stateAfter([1, 2, 3].map((id) => registration(id)));
   state.apply({ kind: "drainNode", id: 2 }, []);
   state.apply({ kind: "declareNodeLost", id: 3 }, []);

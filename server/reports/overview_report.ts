@@ -1,6 +1,6 @@
 /**
- * An overview of the cluster, from metadata: how much there is, where leadership goes, and which partitions have
- * problems. It stays small, however many topics there are.
+ * The cluster overview, derived from metadata: totals, recent leader rotation, and unhealthy partitions. Its size is
+ * bounded regardless of the number of topics.
  *
  * @module
  */
@@ -21,49 +21,49 @@ import type { PartitionHealth } from "./cluster_problems.ts";
 import { MisplacedSegments, type PlacementView } from "./misplaced_segments.ts";
 import { isBlocked } from "./topics_report.ts";
 
-/** Partitions whose newest segments are told. */
+/** Number of partitions whose recent segments are reported. */
 const RECENT_PARTITIONS = 12;
-/** Segments of each of them. */
+/** Number of recent segments to report per partition. */
 const RECENT_SEGMENTS = 24;
-/** Partitions with problems that are told, and topics that are not backed up. */
+/** Maximum number of unhealthy partitions to list, and of topics that are excluded from the backup. */
 const UNHEALTHY_MAX = 20;
 
-/** See above. */
+/** Totals, recent segments and problems of the cluster. */
 export interface ClusterOverview {
   readonly topics: number;
   readonly partitions: number;
   readonly segments: number;
-  /** The newest segments of the partitions whose last one began last, the oldest first. */
+  /** The latest segments, oldest first, of the partitions that rolled over most recently. */
   readonly recent: readonly { partition: PartitionInfo; segments: readonly SegmentInfo[] }[];
-  /** Some of the partitions with problems, the urgent ones first. */
+  /** A sample of the unhealthy partitions, urgent ones first. */
   readonly troubled: readonly PartitionHealth[];
   readonly unhealthyCount: number;
-  /** Those that may only have lost messages are not: nobody can change that. */
+  /** Number of offline or under-replicated partitions. Past data loss isn't urgent, because no action can undo it. */
   readonly urgentCount: number;
-  /** The segments whose replicas share a zone or a machine needlessly. */
+  /** Counts of misplaced segments, by failure domain. */
   readonly misplaced: MisplacedSegments["counts"];
-  /** Some partition still has the segment that a restore has ended. */
+  /** Whether any segment that a restore truncated still exists. */
   readonly isRestored: boolean;
   /** See `MetadataState.expectedNodes`. */
   readonly expectedNodes: number;
-  /** The topics with `remote.storage.enable=false`: their number, and the first names. */
+  /** The number of topics with `remote.storage.enable=false`, and the first few names. */
   readonly notBackedUp: { readonly count: number; readonly names: readonly string[] };
 }
 
-/** What the report reads besides metadata. */
+/** Inputs of the overview, besides metadata. */
 export interface OverviewInput extends PlacementView {
-  /** Whether the client may know of the topic. */
+  /** Whether the client is authorized to describe the topic. */
   readonly isVisible: (topic: string) => boolean;
   readonly isLive: (node: number) => boolean;
   readonly underReplication: (partition: PartitionInfo) => (segment: SegmentInfo) => boolean;
-  /** Called now and then. Others get their turn. */
-  readonly pause: () => Promise<void> | undefined;
+  /** Called periodically to yield to the event loop. */
+  readonly maybeYield: () => Promise<void> | undefined;
 }
 
-/** Partitions between two calls of `pause`. */
+/** Number of partitions to process between calls of `maybeYield`. */
 const ROWS_PER_CHECK = 1000;
 
-/** Makes the report. */
+/** Builds the overview. */
 export async function overviewReport(
   state: MetadataState,
   view: OverviewInput,
@@ -76,20 +76,20 @@ export async function overviewReport(
   const misplaced = new MisplacedSegments(state, view);
   for (const partition of [...state.partitions.values()]) {
     if (!view.isVisible(partition.topic.name)) continue;
-    if (++seen % ROWS_PER_CHECK === 0) await view.pause();
+    if (++seen % ROWS_PER_CHECK === 0) await view.maybeYield();
     const health = healthOf(partition, view);
     const { lossy_segments, recovering, under_replicated_segments } = health;
     if (recovering || under_replicated_segments > 0) {
       if (urgentCount++ < UNHEALTHY_MAX) urgent.push(health);
     } else if (lossy_segments > 0) {
-      // Holes come first: reads fail there.
+      // List partitions with holes first, because reads fail there.
       if (health.holes) lossy.unshift(health);
       else if (lossyCount < UNHEALTHY_MAX) lossy.push(health);
       lossyCount++;
     }
     misplaced.add(partition);
     isRestored ||= partition.segments.some(({ isTruncatedByRestore }) => isTruncatedByRestore);
-    // Clients know nothing of the cluster's own topics, except that something is wrong with them.
+    // Internal topics appear only among the problems.
     if (isInternal(partition.topic.name)) continue;
     topics.add(partition.topic.name);
     if (!isBackedUp(partition.topic)) notBackedUp.add(partition.topic.name);

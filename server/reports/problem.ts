@@ -1,25 +1,25 @@
 /**
- * One finding of `check`. The command line loads this file at its start, so it imports nothing.
+ * One finding of `check`. The CLI loads this file at startup, so it has no imports.
  *
  * @module
  */
 
-/** Something that needs attention. */
+/** A condition that needs an operator's attention. */
 export interface ClusterProblem {
-  /** `note`: no message is at risk, and nodes may be stopped. */
+  /** With a `note`, no data is at risk, and it is safe to stop a node. */
   readonly severity: "error" | "warning" | "note";
   readonly text: string;
   readonly advice: string;
 }
 
-/** A problem and its advice in one line. */
+/** Formats a problem and its advice as one line. */
 export function problemLine({ advice, text }: ClusterProblem): string {
   return `${text.replace(/\.$/, "")}. ${advice}`;
 }
 
 /**
- * Returns why the node's view of the cluster is useless, or `null`. A node whose storage has failed is cut off: it sees the
- * other nodes as down.
+ * Returns the node's storage failure as a problem, or `null`. Such a node is disconnected and considers all peers down,
+ * so the rest of its report is meaningless.
  */
 export function storageFailureOf(
   { id, nodeCount, storageFailure: failure }: {
@@ -31,8 +31,8 @@ export function storageFailureOf(
   if (!failure) return null;
   return {
     severity: "error",
-    text: `the storage of node ${id}, which was asked, has failed: ${failure}`,
-    advice: (nodeCount > 1 ? "It is cut off: ask another node about the cluster. " : "") +
+    text: `storage has failed on the queried node ${id}: ${failure}`,
+    advice: (nodeCount > 1 ? "It is disconnected: query another node for the cluster status. " : "") +
       "Repair its disk, then restart it",
   };
 }

@@ -1,24 +1,24 @@
 /**
- * The response to `METRICS`: this node's view of Raft, with the keys of the original.
+ * The response to `METRICS`: this node's Raft status, with the keys of the original Walrus.
  *
  * | key | value |
  * | --- | ----- |
- * | `id` | this node |
- * | `state` | `Leader`, `Follower`, `Candidate` or `Learner`, of Raft |
+ * | `id` | this node's id |
+ * | `state` | the Raft role: `Leader`, `Follower`, `Candidate` or `Learner` |
  * | `current_term`, `current_leader` | number; number or null |
  * | `last_log_index`, `last_applied` | numbers |
- * | `membership_config` | `membership.configs`: [[voters]], two lists within a change; `membership.nodes`: {id: {addr, client_addr}} |
- * | `replication` | {id: {index}} on the leader, itself included; null elsewhere |
+ * | `membership_config` | `membership.configs`: [[voters]], two lists during joint consensus; `membership.nodes`: {id: {addr, client_addr}} |
+ * | `replication` | {id: {index}} on the leader, including itself; null on other nodes |
  *
  * @module
  */
 
-import type { NodeMetrics } from "../../client/report_types.ts";
+import type { NodeMetrics } from "../../client/wire/report_types.ts";
 import type { RaftNode } from "../../raft/mod.ts";
 import { formatAddress, unreachable } from "../../world/mod.ts";
 import type { MetadataState, NodeInfo } from "../metadata/mod.ts";
 
-/** Returns the response. */
+/** Builds the response to `METRICS`. */
 export function raftReport(status: RaftNode["status"], state: MetadataState): NodeMetrics {
   return {
     id: status.id,

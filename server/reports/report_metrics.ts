@@ -1,5 +1,5 @@
 /**
- * The metrics that are computed from reports and metadata. No part counts them.
+ * The metrics that are derived from reports and metadata, and that no component owns.
  *
  * @module
  */
@@ -14,10 +14,10 @@ import { tieredStorageMetrics } from "./tiered_storage_report.ts";
 import { partitionMetrics } from "./topics_report.ts";
 import { transactionMetrics, type WaitingPartition } from "./transactions_report.ts";
 
-/** What the reports read of a node. */
+/** The node state that reports read. */
 export type ReportParts = StatusParts & PlacementView & { isLive: (node: number) => boolean };
 
-/** Declares them all. */
+/** Declares all derived metrics. */
 export function reportMetrics(
   node: ReportParts,
   broker: {

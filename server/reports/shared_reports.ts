@@ -1,15 +1,15 @@
 /**
- * Lets concurrent requests share a report, and makes one report at a time.
+ * Coalesces concurrent requests for the same report, and builds one report at a time.
  *
  * @module
  */
 
 import type { Clock } from "../../world/mod.ts";
 
-/** The reports of one part. They take their time from the scheduler's lane `report`. */
+/** A queue of reports. The time to build them is charged to the scheduler lane `report`. */
 export class SharedReports {
   readonly #clock: Clock;
-  /** Reports that have not begun yet, by key. */
+  /** Queued reports that have not started yet, by key. */
   readonly #waiting: Map<unknown, Promise<unknown>> = new Map();
   #last: Promise<unknown> = Promise.resolve();
 
@@ -18,8 +18,8 @@ export class SharedReports {
   }
 
   /**
-   * Calls `make` later and returns its result. Requests with the same `key` that come before that call share the
-   * result, so no report is older than its request.
+   * Queues `make` and returns its result. Requests with the same `key` share the result if they arrive before `make`
+   * starts, so a report is never older than its request.
    */
   ask<T>(key: unknown, make: () => T | Promise<T>): Promise<T> {
     const waiting = this.#waiting.get(key);

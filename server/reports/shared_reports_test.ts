@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import { SharedReports } from "./shared_reports.ts";
 
-/** Duration of a report, milliseconds. */
+/** Time to build one report, in milliseconds. */
 const REPORT_MS = 10;
 
-/** A clock that advances while a report is made. */
+/** A clock that advances while a report is built. */
 class BusyClock extends SimClock {
   busyMs = 0;
   override nowMs(): number {
@@ -13,7 +13,7 @@ class BusyClock extends SimClock {
   }
 }
 
-Deno.test("SharedReports.ask() makes one report for all waiting requests, and never returns an older one", async () => {
+Deno.test("SharedReports.ask() builds one report for all queued requests, and never returns an older one", async () => {
   const clock = new SimClock();
   const queue = new SharedReports(clock);
   let entries = 0;
@@ -41,7 +41,7 @@ Deno.test("SharedReports leaves most of the time to other work under many reques
   assert.ok(share > 0.1 && share <= 0.25, `${share}`);
 });
 
-Deno.test("SharedReports.ask() makes the next report after one has failed", async () => {
+Deno.test("SharedReports.ask() builds the next report after a failure", async () => {
   const clock = new SimClock();
   const queue = new SharedReports(clock);
   const failing = queue.ask("topics", () => {

@@ -3,31 +3,31 @@
  *
  * | key | value |
  * | --- | ----- |
- * | `topic_id` | the topic's UUID. A re-created topic gets another one (metadata/topic_id.ts) |
+ * | `topic_id` | the topic's UUID. A re-created topic gets a new one (metadata/topic_id.ts) |
  * | `current_segment` | number of the open segment |
  * | `leader_node` | its leader |
  * | `last_sealed_entry_offset` | entries in all sealed segments, including trimmed ones |
  * | `sealed_segments` | {number: count} |
  * | `segment_leaders` | {number: node}, including the open segment |
  * | `segment_replicas` | {number: [nodes]} of the newest {@link DETAILED_MAX} segments, including the open one |
- * | `replication_factor` | number of replicas that a segment should have |
- * | `first_offset` | of the first entry that is not trimmed |
- * | `retention` | what is kept at least: `bytes`, `ms`, `entries`; null: no such limit |
+ * | `replication_factor` | target number of replicas per segment |
+ * | `first_offset` | the log start offset |
+ * | `retention` | the retention limits `bytes`, `ms` and `entries`; null means unlimited |
  * | `segment_count` | number of segments |
- * | `under_replicated_segments`, `lossy_segments` | number of segments with too few replicas; number that may have lost entries, except by ending at a restore |
+ * | `under_replicated_segments`, `lossy_segments` | number of under-replicated segments; number with possible data loss, excluding truncation by a restore |
  * | `segments` | {number: object} of the newest {@link DETAILED_MAX} segments, including the open one, with these keys: |
  * | … `state` | `open`, `sealing` or `sealed` |
  * | … `count`, `bytes` | entries and payload bytes. For the open segment: committed entries and accepted bytes if this node leads it, else null |
- * | … `under_replicated` | whether it has too few replicas |
- * | … `sealed_ms` | when it was sealed, milliseconds since 1970; null if open or unknown |
- * | … `may_have_lost` | whether a recovery or a restore sealed it without being certain of every acknowledged entry |
- * | … `folded` | only if it stands for several offloaded segments, here and in the maps above: `last_segment`, `segment_count` |
- * | `partitions` | only if there are several: [{`partition`, `leader_node`, `current_segment`}]. The other keys are about the one that was asked for, or the first |
+ * | … `under_replicated` | whether it has fewer replicas than its target |
+ * | … `sealed_ms` | the seal time, in milliseconds since the Unix epoch; null if open or unknown |
+ * | … `may_have_lost` | whether a recovery or a restore sealed it with possible loss of acknowledged entries |
+ * | … `folded` | present if the entry represents several offloaded segments, also in the maps above: `last_segment`, `segment_count` |
+ * | `partitions` | present if there are several: [{`partition`, `leader_node`, `current_segment`}]. The other keys describe the requested partition, or the first |
  *
  * @module
  */
 
-import type { SegmentState, TopicState } from "../../client/report_types.ts";
+import type { SegmentState, TopicState } from "../../client/wire/report_types.ts";
 import {
   isFolded,
   isLossy,
@@ -39,10 +39,10 @@ import {
   totalSegmentsOf,
 } from "../metadata/mod.ts";
 
-/** Segments with details: a topic may have a hundred thousand segments. */
+/** Maximum number of segments to report in detail. A topic can have 100,000 segments. */
 export const DETAILED_MAX = 1000;
 
-/** What the report reads besides metadata. */
+/** Inputs of the report, besides metadata. */
 export interface StateView {
   topicId: string;
   isUnderReplicated: (segment: SegmentInfo) => boolean;

@@ -47,7 +47,7 @@ Deno.test("stateReport() has no count for an open segment that another node lead
   assert.partialDeepStrictEqual(segments[1], { state: "open", count: null, bytes: null });
 });
 
-Deno.test("stateReport() has details of all few segments, though thousands without entries were dropped", () => {
+Deno.test("stateReport() details all remaining segments after thousands of empty ones were dropped", () => {
   const raised = { kind: "raiseFormat" as const, format: METADATA_FORMAT };
   const seals = Array.from({ length: 2 * DETAILED_MAX }, (_, i) => sealing(i + 1, i === 0 ? 5 : 0));
   const state = stateAfter([raised, creation([1]), ...seals]);

@@ -1,5 +1,5 @@
 /**
- * How much only the bucket has, and what keeps segments from going there or coming back.
+ * The status of tiered storage: offloaded segments, rehydration, and the bucket prefixes that the cluster depends on.
  *
  * @module
  */
@@ -13,22 +13,22 @@ import {
 } from "../metadata/mod.ts";
 import { defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
 
-/** What only the bucket has, in the whole cluster. */
+/** Cluster-wide status of tiered storage. */
 export interface TieredStorageReport {
-  /** Whether this node has one. */
+  /** Whether this node has a bucket. */
   hasBucket: boolean;
-  /** Whether the cluster's own folder has a moment, as far as this node has heard. */
+  /** Whether the cluster's own prefix has a restore point, according to this node's last backup status. */
   hasRestorePoint: boolean;
-  /** The segments without a replica, and their payload. */
+  /** Number and payload size of the segments without a local replica. */
   offloadedSegments: number;
   offloadedBytes: number;
-  /** Those of them that are to be copied to the disks: their topic has no local retention. */
+  /** Offloaded segments that await rehydration, because their topic no longer has a local retention limit. */
   rehydratingSegments: number;
-  /** After a restore: by the id of an earlier cluster, how many segments are still in its folder. */
+  /** After a restore: the number of segments that are still under an earlier cluster's prefix, by prefix. */
   inOtherFolders: Record<string, number>;
 }
 
-/** `backup`: `null` on a node without a bucket. */
+/** Builds the report. `backup` is `null` on a node without a bucket. */
 export function tieredStorageReport(
   state: MetadataState,
   { backup, clusterId }: {
@@ -59,24 +59,24 @@ export function tieredStorageReport(
   };
 }
 
-/** Says in some sentences whether the cluster needs its bucket, and which other folders in it. None without a bucket. */
+/** Returns lines that state whether the cluster depends on its bucket, and on which prefixes. Empty without a bucket. */
 export function tieredStorageLines(report: TieredStorageReport): string[] {
   if (!report.hasBucket) return [];
   const { offloadedSegments: released, rehydratingSegments: returning } = report;
   const bytes = report.offloadedBytes;
   const size = bytes < 1e10 ? `${Math.ceil(bytes / 1e6)} MB` : `${Math.round(bytes / 1e9)} GB`;
   const others = Object.entries(report.inOtherFolders).map(([folder, count]) =>
-    `keep the folder ${folder}: ${count} of its segments are not yet copied to this cluster's`
+    `keep the prefix ${folder}: ${count} of its segments are not yet copied to this cluster's prefix`
   );
-  // ⛔ After a restore, the old folder is the only backup until then.
+  // ⛔ After a restore, the old prefix is the only backup until the first new restore point exists.
   const own = report.hasRestorePoint
-    ? "the cluster needs no folder of the bucket but its own"
-    : "keep the other folders of the bucket: this cluster's first backup is not yet whole";
+    ? "the cluster depends only on its own prefix in the bucket"
+    : "keep the other prefixes in the bucket: this cluster's first backup is not yet complete";
   return [
     released === 0
-      ? "all segments are on the disks: the bucket is needed only as a backup"
+      ? "all segments have local replicas: the bucket is needed only as a backup"
       : `${released} segments (${size}) are only in the bucket` +
-        (returning > 0 ? `, and ${returning} of them are on their way back to the disks` : ""),
+        (returning > 0 ? `, and ${returning} of them are being rehydrated` : ""),
     ...others.length > 0 ? others : [own],
   ];
 }
@@ -94,7 +94,7 @@ export function tieredStorageMetrics(state: () => MetadataState): Metrics {
       (report) => report.offloadedBytes,
     ),
     walrus_tiered_storage_rehydrating_segments: gauge(
-      "Offloaded segments that wait to be copied back to the disks.",
+      "Offloaded segments that are waiting to be copied back to local disks.",
       (report) => report.rehydratingSegments,
     ),
   })];

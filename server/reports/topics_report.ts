@@ -17,13 +17,13 @@ import {
 } from "../metadata/mod.ts";
 import { defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
 
-/** What the report reads besides metadata. */
+/** Inputs of the report, besides metadata. */
 export interface TopicsView {
   isLive: (node: number) => boolean;
   underReplication: (partition: PartitionInfo) => (segment: SegmentInfo) => boolean;
   /**
-   * Offsets of the partition's end and of its shared cursor; `null` if this node doesn't lead it. Another node tells only
-   * the end.
+   * Returns the high watermark and the shared cursor, or `null` if they are unknown. Only the local leader has the
+   * cursor: a remote leader reports just the high watermark.
    */
   led: (partition: PartitionInfo) => { next: number; cursor: number | null } | null;
 }
@@ -53,16 +53,16 @@ export function partitionRows(topics: Iterable<TopicInfo>, view: TopicsView): Pa
 }
 
 /**
- * Whether a partition takes no messages. No recovery begins for a segment whose only replica is on its leader: it waits for
- * that node.
+ * Whether a partition is offline for writes. If the leader has the only replica of the open segment, no recovery starts,
+ * and the partition waits for that node.
  */
 export function isBlocked(open: SegmentInfo, isLive: (node: number) => boolean): boolean {
   return open.isSealing || (open.replicas.length === 1 && !isLive(open.leader));
 }
 
 /**
- * Declares the metrics of partitions. A partition's leader reports its offsets. The Raft leader reports the rest, because
- * a partition with problems may have no leader.
+ * Declares the metrics of partitions. A partition's leader reports its offsets. The Raft leader reports the other
+ * metrics, because an unhealthy partition may have no leader.
  */
 export function partitionMetrics(
   all: () => Promise<readonly PartitionRow[]>,

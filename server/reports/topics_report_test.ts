@@ -9,7 +9,7 @@ const view = {
   led: ({ index }: { index: number }) => index === 2 ? null : { next: 10 + index, cursor: index },
 };
 
-/** Topic `t` with so many partitions. The last one has a sealed segment with 5 entries. */
+/** Topic `t` with the given number of partitions. The last one has a sealed segment with 5 messages. */
 function topicWith(partitions: number) {
   const nodes = Array.from({ length: partitions }, () => ({ leader: 1, replicas: [1] }));
   const partition = partitions === 1 ? "t" : `t/${partitions - 1}`;
@@ -35,7 +35,7 @@ Deno.test("partitionRows() has a row for each partition", () => {
   assert.deepEqual(rows.slice(1).map((row) => row.next_offset), [10, 11, null]);
 });
 
-Deno.test("partitionRows() says that a partition waits for the node with its only replica", () => {
+Deno.test("partitionRows() reports a partition as offline while its only replica is down", () => {
   const [row] = partitionRows([topicWith(1)], { ...view, isLive: (node) => node !== 1 });
   assert.equal(row!.recovering, true);
 });

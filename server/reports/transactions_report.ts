@@ -1,6 +1,7 @@
 /**
- * The transactions that readers wait for. Leaders of partitions know what is open there, and tell it in their status. The
- * coordinator knows whose it is. What is open in a partition and unknown to the coordinator hangs.
+ * The report of open transactions. Partition leaders list their open transactions in their status, and the coordinator
+ * adds the transactional id and owner. A transaction is hanging if it is open in a partition but unknown to the
+ * coordinator.
  *
  * @module
  */
@@ -11,13 +12,13 @@ import { parsePartitionName } from "../metadata/mod.ts";
 import { defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
 import type { ClusterProblem } from "./problem.ts";
 
-/** Partitions that a node reports: those whose readers have waited longest. */
+/** Maximum number of partitions that a node reports. Those with the oldest open transactions are chosen. */
 const WAITING_MAX = 100;
-/** From this age on, `check` names a transaction, and the coordinator is asked whether it hangs, milliseconds. */
+/** Age at which `check` lists a transaction, and the report tests whether it is hanging, in milliseconds. */
 export const OLD_TRANSACTION_MS = 10_000;
-/** So many of the oldest partitions are examined. Each takes a few calls. */
+/** Maximum number of partitions to examine, oldest transaction first. Each costs a few RPCs. */
 const EXAMINED_MAX = 20;
-/** Transactions among the problems of a cluster, and partitions and groups in the text of each. */
+/** Maximum number of transactions to list as problems, and of partitions and groups to name in each. */
 const NAMED_MAX = 3;
 
 type Row = TransactionsReport[number];
@@ -25,17 +26,17 @@ type Row = TransactionsReport[number];
 /** A partition with its oldest open transaction. */
 export interface WaitingPartition {
   partition: string;
-  /** Decimal numbers with 64 bits. */
+  /** This field and `transaction` are 64-bit integers in decimal notation. */
   producerId: string;
   transaction: string;
   openMs: number;
-  /** Offset of the transaction's first message. Readers of committed messages wait there. */
+  /** Offset of the transaction's first message. `read_committed` consumers stop here. */
   lastStableOffset: number;
-  /** Messages from there on. */
+  /** Number of messages at or above the last stable offset. */
   heldMessages: number;
 }
 
-/** Returns the partitions whose readers have waited longest. `oldest`: of each partition that the node leads. */
+/** Returns the partitions with the oldest open transactions. `oldest` has one entry per locally led partition. */
 export function waitingPartitions(oldest: readonly OpenTransaction[]): WaitingPartition[] {
   return oldest.toSorted((a, b) => b.openMs - a.openMs).slice(0, WAITING_MAX).map((open) => ({
     partition: open.partition,
@@ -66,17 +67,17 @@ export function transactionMetrics(waiting: () => readonly WaitingPartition[]): 
   })];
 }
 
-/** What the report is made from. */
+/** Input of {@link transactionsReport}. */
 export interface TransactionsView {
-  /** Of all nodes that have answered. */
+  /** The statuses of all nodes that responded. */
   readonly statuses: readonly { readonly openTransactions: readonly WaitingPartition[] }[];
   readonly calls: Pick<TransactionCalls, "idOf" | "list" | "producers">;
-  /** The positions of all groups in a partition. */
+  /** Returns the committed offsets of all groups in a partition. */
   readonly positionsIn: (partition: string) => Promise<ReadonlyMap<string, number>>;
   readonly wallMs: number;
 }
 
-/** Reports the transactions that are open or ending, the oldest first. */
+/** Reports the transactions that are open or completing, oldest first. */
 export async function transactionsReport(view: TransactionsView): Promise<TransactionsReport> {
   const rows = new Map<string, Row>();
   for (const { producerId, startedMs, ...known } of await view.calls.list()) {
@@ -105,7 +106,7 @@ export async function transactionsReport(view: TransactionsView): Promise<Transa
     const { groups = null, isHanging = false } = examined[i] ?? {};
     const key = isHanging ? `hanging ${each.producerId}` : each.producerId;
     const row = rows.get(key) ?? (isHanging ? hangingRow(each) : null);
-    if (row === null) continue; // it has ended meanwhile
+    if (row === null) continue; // it has completed in the meantime
     const { heldMessages: messages, partition, lastStableOffset } = each;
     rows.set(key, {
       ...row,
@@ -129,7 +130,7 @@ function hangingRow({ openMs, producerId }: WaitingPartition): Row {
   };
 }
 
-/** ⛔ The partition is asked again after the coordinator. Otherwise one that has just ended would seem to hang. */
+/** ⛔ Query the partition again after the coordinator. Otherwise a transaction that just completed seems to hang. */
 async function isHanging({ calls }: TransactionsView, waiting: WaitingPartition): Promise<boolean> {
   const transaction = BigInt(waiting.transaction);
   if (waiting.openMs < OLD_TRANSACTION_MS || await calls.idOf(transaction) !== null) return false;
@@ -137,7 +138,7 @@ async function isHanging({ calls }: TransactionsView, waiting: WaitingPartition)
   return producers.some((each) => each.transaction === transaction && each.openFrom !== null);
 }
 
-/** Those behind the stable end read uncommitted messages, and don't wait. */
+/** Returns the blocked groups. A group past the last stable offset uses `read_uncommitted`, and isn't blocked. */
 async function groupsBefore(
   { positionsIn }: TransactionsView,
   { partition, lastStableOffset }: WaitingPartition,
@@ -147,7 +148,7 @@ async function groupsBefore(
     [...positions].flatMap(([group, at]) => at <= lastStableOffset ? [group] : []).sort();
 }
 
-/** The oldest transactions as problems of the cluster. One that is within its timeout is only a note. */
+/** Reports the oldest transactions as problems. A transaction within its timeout is only a note. */
 export function transactionProblems(report: TransactionsReport): ClusterProblem[] {
   const problems = report.filter(({ openMs }) => openMs >= OLD_TRANSACTION_MS).map(problemOf);
   const isNote = ({ severity }: ClusterProblem) => Number(severity === "note");
@@ -156,23 +157,24 @@ export function transactionProblems(report: TransactionsReport): ClusterProblem[
 
 function problemOf(row: Row): ClusterProblem {
   const { id, openMs, owner, partitions, producerId, state, timeoutMs, waiting } = row;
-  const whose = id === null ? `of producer ${producerId}` : `${id}${owner ? ` of ${owner}` : ""}`;
+  const user = owner ? ` of user ${owner}` : "";
+  const whose = id === null ? `of producer ${producerId}` : `${id}${user}`;
   const groups = [...new Set(waiting.flatMap(({ groups }) => groups ?? []))];
   const readers = waiting.length === 0
     ? ""
-    : `: readers of ${named(waiting.map(({ partition }) => partition))} wait for it` +
+    : `: it blocks read_committed consumers of ${named(waiting.map(({ partition }) => partition))}` +
       (groups.length === 0 ? "" : ` (groups: ${named(groups)})`);
   const text = `the transaction ${whose} has been open for ${seconds(openMs)}${readers}`;
   const abort = `walrus cli transactions abort ${producerId}`;
   if (state === "hanging") {
-    const advice = `It hangs: its coordinator has lost it, so no timeout ends it. End it: ${abort}`;
+    const advice = `It is hanging: the coordinator has no record of it, so it never times out. Abort it: ${abort}`;
     return { severity: "error", text, advice };
   }
   if (state === "open") {
-    const advice = `It is aborted after ${seconds(timeoutMs!)}. If its producer is gone: ${abort}`;
+    const advice = `It times out after ${seconds(timeoutMs!)}. If its producer is down, run: ${abort}`;
     return { severity: "note", text, advice };
   }
-  const advice = `It is ${state}, and ends when ${named(partitions)} can be written again`;
+  const advice = `It is ${state}, and completes when writes to ${named(partitions)} succeed again`;
   return { severity: "warning", text, advice };
 }
 

@@ -32,7 +32,7 @@ const KNOWN: TransactionReport = {
   groups: [],
 };
 
-/** What `check` says. `isStillOpen`: when the partition is asked again. */
+/** Returns the output of `check`. `isStillOpen` is the result of the second query to the partition. */
 async function check(known: TransactionReport | null, { isStillOpen = true } = {}) {
   const report = await transactionsReport({
     statuses: [{ openTransactions: waitingPartitions([OPEN]) }],
@@ -47,10 +47,10 @@ async function check(known: TransactionReport | null, { isStillOpen = true } = {
   return transactionProblems(report).map((each) => `${each.severity}: ${problemLine(each)}`);
 }
 
-Deno.test("transactionProblems() names an old transaction, its user, and who waits", async () => {
+Deno.test("transactionProblems() names an old transaction, its user, and the blocked groups", async () => {
   assert.deepEqual(await check(KNOWN), [
-    "note: the transaction billing-1 of alice has been open for 31 s: readers of orders/1 wait " +
-    "for it (groups: audit, mail). It is aborted after 60 s. If its producer is gone: " +
+    "note: the transaction billing-1 of user alice has been open for 31 s: readers of orders/1 wait " +
+    "for it (groups: audit, mail). It times out after 60 s. If its producer is down, run: " +
     "walrus cli transactions abort 7",
   ]);
   assert.deepEqual(await check({ ...KNOWN, startedMs: 31_000 }), []);
@@ -60,7 +60,7 @@ Deno.test("transactionProblems() names an old transaction, its user, and who wai
   );
 });
 
-Deno.test("transactionsReport() tells one that hangs from one that has just ended", async () => {
-  assert.match(`${await check(null)}`, /^error: the transaction of producer 7 .* It hangs/);
+Deno.test("transactionsReport() distinguishes a hanging transaction from one that has just completed", async () => {
+  assert.match(`${await check(null)}`, /^error: the transaction of producer 7 .* It is hanging/);
   assert.deepEqual(await check(null, { isStillOpen: false }), []);
 });

@@ -1,15 +1,15 @@
 /**
- * What two nodes say after their handshake, if the network doesn't encrypt it. Whoever passes on their bytes can read them,
- * and can end the connection. But if anything is changed, left out, repeated or in another order, the next read fails.
+ * Integrity protection for inter-node connections without TLS, after the handshake. A man in the middle can read the
+ * traffic and close the connection. If it modifies, drops, replays or reorders bytes, the next read fails.
  *
  * | offset | bytes | field |
  * | ------ | ----- | ----- |
  * | 0 | 4 | length n of the payload, little-endian |
- * | 4 | 16 m | a MAC for each 64 KiB of the payload, and for the rest |
- * | 4 + 16 m | n | payload: a part of the stream of frames |
+ * | 4 | 16 m | one MAC for each chunk of the payload (64 KiB, except the last) |
+ * | 4 + 16 m | n | payload: a slice of the frame stream |
  *
- * The nonces of the MACs are running numbers. Each direction has a key of its own, which both sides derive from the secret
- * that they have proved, and from all that they said in the handshake.
+ * MAC nonces are sequence numbers. Each direction has a separate key, which both sides derive from the authenticated
+ * secret and the handshake transcript.
  *
  * @module
  */
@@ -18,11 +18,11 @@ import { asU32, type Connection, MalformedError, type PacketMac, putU32 } from "
 import { packetMacByCipher } from "./proof.ts";
 
 const MAC_BYTES = 16;
-/** Nothing counts before its MAC is checked. So a MAC is for few enough bytes for a slow network. */
+/** Bytes per MAC. No data is delivered before its MAC is verified, so chunks must be small for slow networks. */
 const CHUNK_BYTES = 64 * 1024;
-/** The longest write. */
+/** Maximum size of a write. */
 export const WRITE_BYTES_MAX: number = 1024 * 1024;
-/** How much goes before it. */
+/** Maximum size of the header that precedes a write. */
 export const HEAD_BYTES_MAX: number = headBytesOf(WRITE_BYTES_MAX);
 const READ_BUFFER_BYTES = 4 * CHUNK_BYTES;
 const KEY_BYTES = 16;
@@ -31,7 +31,7 @@ function headBytesOf(payloadBytes: number): number {
   return 4 + MAC_BYTES * Math.ceil(payloadBytes / CHUNK_BYTES);
 }
 
-/** Makes the MACs of one direction, in order. */
+/** Computes the sequence of MACs for one direction. */
 class PacketMacs {
   readonly #packetMac: PacketMac;
   readonly #keyAndNonce = new Uint8Array(2 * KEY_BYTES);
@@ -44,7 +44,7 @@ class PacketMacs {
     this.#keyAndNonce.set(key.subarray(0, KEY_BYTES));
   }
 
-  /** The next MAC, of `bytes[start, end)`. It is valid until the next call. */
+  /** Returns the next MAC, over `bytes[start, end)`. The result is valid until the next call. */
   next(bytes: Uint8Array, start: number, end: number): Uint8Array {
     this.#nonce.setFloat64(0, this.#made++, true);
     this.#packetMac(this.#keyAndNonce, bytes, asU32(start), asU32(end), this.#mac);
@@ -52,7 +52,7 @@ class PacketMacs {
   }
 }
 
-/** A connection whose bytes are those that the other side has written. */
+/** Wraps a connection, adds MACs to outgoing data and verifies incoming data. */
 export class AuthenticatedConnection implements Connection {
   readonly remote: string;
   readonly #connection: Connection;
@@ -60,17 +60,18 @@ export class AuthenticatedConnection implements Connection {
   readonly #received: PacketMacs;
   readonly #in = new Uint8Array(READ_BUFFER_BYTES);
   readonly #inView = new DataView(this.#in.buffer);
-  /** What has arrived and was not read yet. It begins with `#checkedBytes` that may be read. */
+  /** The range of `#in` that is received but unread. Its first `#checkedBytes` are verified. */
   #start = 0;
   #end = 0;
   #checkedBytes = 0;
-  /** What follows of the current payload, and its head. */
+  /** Unverified bytes that remain in the current payload, and that payload's header. */
   #uncheckedBytes = 0;
   readonly #head = new Uint8Array(HEAD_BYTES_MAX);
   #macAt = 0;
 
   /**
-   * @param options `arrived`: what has come after the handshake already. `packetMac`: `null` if not both machines have it.
+   * @param options `arrived`: bytes already received after the handshake. `packetMac`: `null` unless both sides support
+   * it.
    */
   constructor(connection: Connection, { arrived, packetMac, receiveKey, sendKey }: {
     packetMac: PacketMac | null;
@@ -86,7 +87,7 @@ export class AuthenticatedConnection implements Connection {
     this.#end = arrived.length;
   }
 
-  /** @throws {MalformedError} if somebody has changed what the other side sent. */
+  /** @throws {MalformedError} if the data was modified in transit. */
   async read(into: Uint8Array): Promise<number | null> {
     let count = 0;
     while ((count = this.#take(into)) === 0) {
@@ -100,7 +101,7 @@ export class AuthenticatedConnection implements Connection {
     return count;
   }
 
-  /** Copies checked bytes, and returns how many. */
+  /** Copies verified bytes, and returns their number. */
   #take(into: Uint8Array): number {
     let count = 0;
     while (count < into.length && (this.#checkedBytes > 0 || this.#checkNext())) {
@@ -113,13 +114,13 @@ export class AuthenticatedConnection implements Connection {
     return count;
   }
 
-  /** Checks the next chunk; false if it hasn't arrived yet. */
+  /** Verifies the next chunk. Returns false if it has not fully arrived. */
   #checkNext(): boolean {
     if (this.#uncheckedBytes === 0 && !this.#readHead()) return false;
     const bytes = Math.min(this.#uncheckedBytes, CHUNK_BYTES);
     if (this.#start + bytes > this.#end) return false;
     const mac = this.#received.next(this.#in, this.#start, this.#start + bytes);
-    // All of it is compared, so that the time tells nothing about the right one.
+    // Compare in constant time, so that timing reveals nothing about the correct MAC.
     let difference = 0;
     for (let i = 0; i < MAC_BYTES; i++) difference |= mac[i]! ^ this.#head[this.#macAt + i]!;
     if (difference !== 0) throw this.#changed();
@@ -144,28 +145,28 @@ export class AuthenticatedConnection implements Connection {
 
   #changed(): MalformedError {
     return new MalformedError(
-      `Somebody between this node and ${this.remote} has changed what one of them sent.`,
+      `Integrity check failed: data from ${this.remote} was modified in transit.`,
     );
   }
 
   /**
    * Writes at most {@link WRITE_BYTES_MAX}.
    *
-   * @param headroomBytes So many bytes before `bytes`, in the same memory, may be overwritten. With {@link HEAD_BYTES_MAX} there,
-   * it takes one write.
+   * @param headroomBytes Number of bytes before `bytes` in its buffer that may be overwritten. If the header fits there
+   * ({@link HEAD_BYTES_MAX} always suffices), a single write is enough.
    */
   write(bytes: Uint8Array, headroomBytes = 0): Promise<void> {
     const { buffer, byteOffset, length } = bytes;
     const headBytes = headBytesOf(length);
-    const isApart = headroomBytes < headBytes;
-    const head = isApart
+    const isSeparate = headroomBytes < headBytes;
+    const head = isSeparate
       ? new Uint8Array(headBytes)
       : new Uint8Array(buffer, byteOffset - headBytes, headBytes);
     putU32(head, 0, length);
     for (let from = 0, at = 4; from < length; from += CHUNK_BYTES, at += MAC_BYTES) {
       head.set(this.#sent.next(bytes, from, Math.min(length, from + CHUNK_BYTES)), at);
     }
-    if (!isApart) {
+    if (!isSeparate) {
       return this.#connection.write(new Uint8Array(buffer, head.byteOffset, headBytes + length));
     }
     return this.#connection.write(head).then(() => this.#connection.write(bytes));

@@ -11,7 +11,7 @@ const [ours, theirs] = [1, 2].map((byte) => new Uint8Array(32).fill(byte)) as [
   Uint8Array,
 ];
 
-/** Reads what `sent` has when it is called. */
+/** A connection that reads the current content of `sent`. */
 function connectionOver(sent: Uint8Array[], received: Uint8Array[] = []): Connection {
   return {
     remote: "other:1",
@@ -37,7 +37,7 @@ function sideOf(connection: Connection, isCaller: boolean, packetMac: PacketMac 
   });
 }
 
-/** All that the called side reads, up to `intoBytes` at a time. */
+/** Reads everything on the accepting side, up to `intoBytes` at a time. */
 async function readAll(writes: Uint8Array[], { intoBytes = 10_000, packetMac }: {
   intoBytes?: number;
   packetMac?: PacketMac;
@@ -58,7 +58,7 @@ const lengths = fc.oneof(
   fc.integer({ min: 1, max: WRITE_BYTES_MAX }),
 );
 
-Deno.test("AuthenticatedConnection reads what the other side has written, however it arrives", async () => {
+Deno.test("AuthenticatedConnection delivers the peer's data regardless of fragmentation", async () => {
   await fc.assert(
     fc.asyncProperty(
       fc.array(lengths, { maxLength: 5 }),
@@ -69,7 +69,7 @@ Deno.test("AuthenticatedConnection reads what the other side has written, howeve
         const caller = sideOf(connectionOver(sent), true);
         const written = writes.map((length, i) => new Uint8Array(length).fill(i + 1));
         for (const [i, bytes] of written.entries()) {
-          // Some have room for what goes before them.
+          // Some writes have headroom for the header.
           const memory = concatBytes([new Uint8Array(1000), bytes]);
           await caller.write(memory.subarray(1000), i % 2 === 0 ? 1000 : 0);
         }
@@ -85,13 +85,13 @@ Deno.test("AuthenticatedConnection reads what the other side has written, howeve
   );
 });
 
-Deno.test("AuthenticatedConnection notices all that somebody in between does to the bytes", async () => {
+Deno.test("AuthenticatedConnection detects any tampering in transit", async () => {
   const sent: Uint8Array[] = [];
   const caller = sideOf(connectionOver(sent), true);
   for (const text of ["first", "second", "third!"]) {
     await caller.write(concatBytes([new Uint8Array(30), new TextEncoder().encode(text)]), 0);
   }
-  // Each write has its head apart.
+  // Each header is a separate write.
   const [first, second, third] = [0, 2, 4].map((at) => concatBytes(sent.slice(at, at + 2)));
   const answers: Uint8Array[] = [];
   await sideOf(connectionOver(answers), false).write(new Uint8Array(10));
@@ -107,9 +107,9 @@ Deno.test("AuthenticatedConnection notices all that somebody in between does to 
   }
   for (const [how, writes] of Object.entries(changes)) {
     const read = await readAll(writes).catch((error: Error) => error.message);
-    // With a longer length in the head, it waits for more.
+    // If the header's length is increased, the reader waits for more data.
     if (typeof read !== "string") assert.equal(read.length, 0, how);
-    else assert.match(read, /Somebody between this node and other:1/);
+    else assert.match(read, /data from other:1 was modified in transit/);
   }
   assert.equal((await readAll([first!, second!, third!])).length, 107);
 });
@@ -122,7 +122,7 @@ Deno.test({
     const clock = new RealClock();
     const reactor = Reactor.open(built.path, clock);
     const { packetMac } = new NativeNetwork(reactor, { clock, keepAliveMs: KEEP_ALIVE_MS });
-    if (packetMac !== null) { // else the processor has no instruction for it
+    if (packetMac !== null) { // otherwise the CPU lacks the required instructions
       const key = Uint8Array.fromHex(
         "10010000000000000000000000000000" + "10000200" + "00".repeat(12),
       );

@@ -1,5 +1,5 @@
 /**
- * The encodings of requests and responses between nodes.
+ * Codecs for RPC requests and responses.
  *
  * @module
  */
@@ -7,7 +7,7 @@
 import { decodeField, encodeField, type Field } from "../../world/mod.ts";
 import type { Reply } from "./rpc_connection.ts";
 
-/** Converts between a value and a whole body. Only a response's `Body` may be a `LongBody`. */
+/** Converts between a value and a complete body. Only a response may be encoded as a `LargeBody`. */
 export interface Codec<T, Body extends Reply = Uint8Array> {
   encode(value: T): Body;
   decode(body: Uint8Array): T;
@@ -17,10 +17,10 @@ const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder();
 const BIGINT = "$bigint";
 
-/** The body itself. ⚠ A request is a view of the read buffer: a handler copies what it needs after an `await`. */
+/** Raw bytes. ⚠ A request is a view of the read buffer, so a handler must copy anything it uses after an `await`. */
 export const RAW: Codec<Uint8Array> = { encode: (bytes) => bytes, decode: (body) => body };
 
-/** The default. `undefined` is an empty body. It can't carry bytes, maps, `Infinity` or a `bigint`. */
+/** The default codec. `undefined` encodes as an empty body. Bytes, maps, `Infinity` and `bigint` are unsupported. */
 export function json<T>(): Codec<T> {
   return {
     encode: (value) => ENCODER.encode(JSON.stringify(value)),
@@ -28,7 +28,7 @@ export function json<T>(): Codec<T> {
   };
 }
 
-/** JSON in which a `bigint` is `{"$bigint": "digits"}`. It is slower. ⛔ Clients must not choose the keys of its objects. */
+/** Slower JSON that encodes a `bigint` as `{"$bigint": "digits"}`. ⛔ Clients must not control its object keys. */
 export function jsonWithBigints<T>(): Codec<T> {
   const replace = (_: string, value: unknown) =>
     typeof value === "bigint" ? { [BIGINT]: `${value}` } : value;
@@ -43,7 +43,7 @@ export function jsonWithBigints<T>(): Codec<T> {
   };
 }
 
-/** A table of fields (`world/fields.ts`). For bodies that carry bytes, are sent for each partition, or come from visitors. */
+/** A binary codec (`world/fields.ts`). For bodies that carry bytes, are sent per partition, or are from non-members. */
 export function binary<T>(field: Field<T>): Codec<T> {
   return {
     encode: (value) => encodeField(field, value),

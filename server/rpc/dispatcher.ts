@@ -1,5 +1,5 @@
 /**
- * Passes the requests of other nodes to the endpoints of this one, if the caller may use them.
+ * Authorizes incoming RPCs and routes them to this node's endpoints.
  *
  * @module
  */
@@ -29,7 +29,7 @@ export class RpcDispatcher {
     this.#bugs = bugs;
   }
 
-  /** Adds services. Until `isComplete`, the node is starting, and callers of other methods are told to retry. */
+  /** Adds services. Until a call sets `isComplete`, the node is starting, and unknown methods fail as retriable. */
   add(services: readonly Endpoints[], { isComplete }: { isComplete: boolean }): void {
     for (const endpoint of services.flatMap((service) => Object.values(service))) {
       const { id, name } = endpoint.method, other = this.#endpoints.get(id)?.method.name;
@@ -39,37 +39,40 @@ export class RpcDispatcher {
     this.#isComplete = isComplete;
   }
 
-  /** A bug fails only its call, and is logged here: the caller gets no stack trace. */
+  /** Handles one request. A bug fails only that RPC, and is logged here because the caller gets no stack trace. */
   readonly handle: RpcHandler = (caller, id, body) => {
     const endpoint = this.#endpoints.get(id);
     if (endpoint === undefined) throw this.#rejectionOfMissing(id);
     const { method } = endpoint;
-    if (!caller.isProved || caller.purpose !== "stream") mustAllowNonMember(caller, method);
+    if (!caller.isAuthenticated || caller.purpose !== "stream") mustAllowNonMember(caller, method);
     try {
       const result = endpoint.dispatch(body, caller);
       return result instanceof Promise
-        ? result.catch((error) => this.#refuse(error, { caller, method }))
+        ? result.catch((error) => this.#reject(error, { caller, method }))
         : result;
     } catch (error) {
-      return this.#refuse(error, { caller, method });
+      return this.#reject(error, { caller, method });
     }
   };
 
   #rejectionOfMissing(id: number): RpcRejection {
     const node = `node ${this.#nodeId}`;
     return this.#isComplete
-      ? new RpcRejection(RpcCode.unknownMethod, `${node} has no method ${id}: upgrade ${node}`)
+      ? new RpcRejection(
+        RpcCode.unknownMethod,
+        `${node} does not support RPC method ${id}: upgrade ${node}`,
+      )
       : new RpcRejection(RpcCode.overloaded, `${node} is starting`);
   }
 
-  #refuse(
+  #reject(
     error: unknown,
     { caller, method }: { caller: Caller; method: Endpoint["method"] },
   ): never {
     const isOneWay = method instanceof OneWayMethod;
-    // No caller gets the error of a one-way message, so `RpcServer` logs it.
+    // A one-way message has no response for the error, so `RpcServer` logs it.
     if (isOneWay && !isBug(error)) throw error;
-    // Repair and recovery give up with a plain `Error`, and their callers log it.
+    // Repair and recovery fail with a plain `Error`, which their callers log.
     const isPlain = !isOneWay && error instanceof Error && error.constructor === Error;
     if (isBug(error) && !isPlain) {
       this.#bugs.report(error, { peer: caller.nodeId, method: method.name });
@@ -79,12 +82,12 @@ export class RpcDispatcher {
 }
 
 /**
- * ⛔ A visitor may only ask to join, and where the nodes are. It may have proved nothing (`rejectionOfUnknownNode()` in
- * membership/admission.ts says when), or have a token. With a Raft message in a member's name it could overwrite the log, and
- * with a false rollback counter it could lock that member out forever.
+ * ⛔ A non-member may only request to join and query node addresses. It may be unauthenticated (see
+ * `rejectionOfUnknownNode()` in membership/admission.ts) or hold only a join token. By forging a member's Raft message
+ * it could overwrite the log, and with a forged rollback counter it could lock that member out permanently.
  *
- * ⛔ A member has no reason to join, and its visit may come from a stranger, who gets the cluster's secret by joining: a visit
- * doesn't say which node it is for, so whoever is at the address can pass the handshake on (D47).
+ * ⛔ A member must not join, because joining reveals the cluster secret and the request may be relayed by an attacker.
+ * A one-shot connection does not name its target node, so any process at the address can relay the handshake (D47).
  */
 function mustAllowNonMember(
   { clusterId, nodeId }: Caller,
@@ -92,7 +95,7 @@ function mustAllowNonMember(
 ): void {
   if (allowedNonMembers === "all" || (allowedNonMembers && clusterId === NO_CLUSTER)) return;
   const why = allowedNonMembers
-    ? `node ${nodeId} belongs to a cluster already`
-    : `node ${nodeId} is only visiting: it may ask to join, and where the nodes are`;
+    ? `node ${nodeId} already belongs to a cluster`
+    : `node ${nodeId} is not connected as a member: it may only join or query node addresses`;
   throw rejectionOf(new RejectedError(why));
 }

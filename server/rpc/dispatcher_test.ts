@@ -75,23 +75,23 @@ Deno.test("RpcDispatcher returns errors with their code, and reports only bugs",
   assert.ok(failures.length === 1 && failures[0] instanceof MalformedError);
 });
 
-Deno.test("RpcDispatcher asks for a retry while the node starts, and later for an upgrade", async () => {
+Deno.test("RpcDispatcher rejects an unknown method as retriable during startup, and advises an upgrade later", async () => {
   using nodes = await connect({ isComplete: false });
   const call = () => nodes.world.settle(NEWER_RPC.newer.call(nodes.peers, 2, undefined));
   await assert.rejects(call(), { code: RpcCode.overloaded });
   nodes.dispatcher.add([], { isComplete: true });
   await assert.rejects(call(), {
     name: "RejectedError",
-    message: /^RPC test\.newer failed: node 2 has no method \d+: upgrade node 2$/,
+    message: /^RPC test\.newer failed: node 2 does not support RPC method \d+: upgrade node 2$/,
   });
 });
 
-Deno.test("RpcDispatcher.add() refuses two methods with one id", async () => {
+Deno.test("RpcDispatcher.add() rejects two methods with the same id", async () => {
   using nodes = await connect({ isComplete: false });
   assert.throws(() => nodes.dispatcher.add([nodes.endpoints], { isComplete: true }), /test\.greet/);
 });
 
-Deno.test("RpcDispatcher lets only streams of members call more than join and knownAddresses", () => {
+Deno.test("RpcDispatcher restricts non-members to join and knownAddresses", () => {
   const methods = Object.entries({ ...JOIN_RPC, ...DISCOVERY_RPC, ...METADATA_RPC });
   const dispatcher = new RpcDispatcher(1, { report: () => assert.fail() });
   const endpoints = methods.map(([name, method]) => [name, { method, dispatch: () => {} }]);
@@ -107,17 +107,17 @@ Deno.test("RpcDispatcher lets only streams of members call more than join and kn
         return false;
       }
     }).map(([name]) => name);
-  const member = { clusterId: crypto.randomUUID(), isProved: true };
+  const member = { clusterId: crypto.randomUUID(), isAuthenticated: true };
   assert.deepEqual(allowed({ ...member, purpose: "stream" }), methods.map(([name]) => name));
-  // A stranger may have passed a member's handshake on, and would get the cluster's secret.
+  // An attacker may have relayed a member's handshake, and would obtain the cluster secret.
   assert.deepEqual(allowed({ ...member, purpose: "visit" }), ["knownAddresses"]);
-  for (const isProved of [false, true]) {
-    assert.deepEqual(allowed({ isProved, purpose: "visit" }), ["join", "knownAddresses"]);
+  for (const isAuthenticated of [false, true]) {
+    assert.deepEqual(allowed({ isAuthenticated, purpose: "visit" }), ["join", "knownAddresses"]);
   }
-  assert.deepEqual(allowed({ isProved: false, purpose: "stream" }), ["join", "knownAddresses"]);
+  assert.deepEqual(allowed({ isAuthenticated: false, purpose: "stream" }), ["join", "knownAddresses"]);
 });
 
-Deno.test("No other method allows visitors", () => {
+Deno.test("No other RPC method allows non-members", () => {
   const declarationsIn = (folder: URL): string[] =>
     [...Deno.readDirSync(folder)].flatMap(({ isDirectory, name }) => {
       if (isDirectory) return declarationsIn(new URL(`${name}/`, folder));

@@ -1,36 +1,35 @@
 /**
- * Frames between nodes.
+ * The framing of inter-node messages.
  *
  * | offset | bytes | field |
  * | ------ | ----- | ----- |
- * | 0 | 4 | length of all that follows: 8 + n, little-endian |
+ * | 0 | 4 | length of the remainder: 8 + n, little-endian |
  * | 4 | 1 | kind, see {@link FrameKind} |
  * | 5 | 3 | method id (request, one-way), else 0: see `service.ts` |
  * | 8 | 4 | call id (request, response, error), else 0 |
  * | 12 | n | body |
  *
- * Body of an `error`: u32 code, string message, bytes detail (world/bytes.ts). Body of a `ping`: u64 time of the
- * sender's wall clock, milliseconds since 1970.
+ * Body of an `error`: u32 code, string message, bytes detail (world/bytes.ts). Body of a `ping`: the sender's wall
+ * clock, as u64 Unix time in milliseconds.
  *
  * @module
  */
 
 import { assert, asU32, asU8, isTlsAlert, MalformedError } from "../../world/mod.ts";
 
-/** Bytes before each body. */
+/** Size of the frame header. */
 export const FRAME_HEADER_BYTES = 12;
-/** What the length field counts besides the body. */
+/** Header bytes that the length field includes. */
 const LENGTH_OVERHEAD_BYTES = FRAME_HEADER_BYTES - 4;
-/** Initial buffer of a reader. */
+/** Initial size of a reader's buffer. */
 export const READ_BUFFER_BYTES = 256 * 1024;
 /**
- * A buffer that has grown for large frames is kept up to so many times its initial size: large frames often come one
- * after the other.
+ * A grown buffer is retained up to this multiple of its initial size, because large frames often arrive in a row.
  */
 const RETAINED_BUFFERS = 8;
-/** A body of this size that arrives in parts gets memory of its own: see {@link BodyMemory}. */
-const LONG_BODY_BYTES = 64 * 1024;
-/** Initial buffer during the handshake. */
+/** Minimum size of a partially received body that is read into a separate buffer. See {@link BodyMemory}. */
+const LARGE_BODY_BYTES = 64 * 1024;
+/** Initial size of the buffer during the handshake. */
 export const HANDSHAKE_BUFFER_BYTES = 4 * 1024;
 
 /** The kind of a frame. The numbers are part of the protocol. */
@@ -52,7 +51,7 @@ export type FrameKind = typeof FrameKind[keyof typeof FrameKind];
 
 const LAST_KIND = FrameKind.proof;
 
-/** The fields before a body. */
+/** The header fields of a frame. */
 export interface FrameHeader {
   kind: FrameKind;
   method: number;
@@ -60,14 +59,14 @@ export interface FrameHeader {
 }
 
 /**
- * Returns memory for a long body, so that it arrives where it is needed; `null`: it goes through the reader's buffer.
+ * Allocates the destination buffer for a large body, which avoids a copy. Returns `null` to use the reader's buffer.
  */
 export type BodyMemory = (frame: FrameHeader, bodyBytes: number) => Uint8Array | null;
 
 /**
- * Writes a frame at `at`, and returns its end. The caller makes sure that there is room.
+ * Writes a frame at `at`, and returns its end position. The caller must ensure that it fits.
  *
- * @param frame `restBytes`: so many bytes of the body follow later.
+ * @param frame `restBytes` is the number of body bytes that are written separately.
  */
 export function writeFrame(
   into: { bytes: Uint8Array; view: DataView; at: number },
@@ -75,7 +74,7 @@ export function writeFrame(
 ): number {
   const { header, body, restBytes = 0 } = frame;
   const { view, at } = into;
-  assert(at + FRAME_HEADER_BYTES + body.length <= into.bytes.length, "there is room for the frame");
+  assert(at + FRAME_HEADER_BYTES + body.length <= into.bytes.length, "the frame fits the buffer");
   view.setUint32(at, asU32(LENGTH_OVERHEAD_BYTES + body.length + restBytes), true);
   view.setUint32(at + 4, asU32(header.method * 256 + asU8(header.kind)), true);
   view.setUint32(at + 8, asU32(header.callId), true);
@@ -90,14 +89,14 @@ export function encodeFrame(header: FrameHeader, body: Uint8Array): Uint8Array {
   return bytes;
 }
 
-/** A body that arrives in memory of its own. */
+/** A body that is being received into a separate buffer. */
 interface SeparateBody {
   readonly body: Uint8Array;
   arrivedBytes: number;
 }
 
 /**
- * Splits incoming bytes into frames, without copying: read into `space()`, call `filled(n)`, then take frames with
+ * Splits incoming bytes into frames without copying. Read into `space()`, call `filled(n)`, then consume frames with
  * `while (next())`. The body is a view that the next `space()` call may overwrite.
  */
 export class FrameReader {
@@ -106,9 +105,9 @@ export class FrameReader {
   callId = 0;
   /** The current frame's body. */
   body: Uint8Array = new Uint8Array(0);
-  /** Whether the current body is in memory of {@link bodyMemory}: then it stays valid. */
+  /** Whether the current body is in a buffer from {@link bodyMemory}, and therefore remains valid. */
   isBodySeparate = false;
-  /** Set this to get long bodies in memory of your own. */
+  /** Optional allocator for large bodies. */
   bodyMemory: BodyMemory | null = null;
   #bytes: Uint8Array;
   #view: DataView;
@@ -118,8 +117,8 @@ export class FrameReader {
   #end = 0;
   /** Length of the incomplete frame at `#start`, if its length field has arrived, else 0. */
   #wantBytes = 0;
-  /** The current frame's body while it arrives in memory of its own. */
-  #apart: SeparateBody | null = null;
+  /** The current frame's body while it is being received into a separate buffer. */
+  #separateBody: SeparateBody | null = null;
   readonly maxBodyBytes: number;
   readonly #retainBytes: number;
 
@@ -130,28 +129,28 @@ export class FrameReader {
     this.maxBodyBytes = options.maxBodyBytes;
   }
 
-  /** Free space for the next read, at least one byte. Earlier bodies become invalid. */
+  /** Returns at least one byte of free space for the next read. Invalidates earlier bodies. */
   space(): Uint8Array {
-    if (this.#apart !== null) return this.#apart.body.subarray(this.#apart.arrivedBytes);
+    if (this.#separateBody !== null) return this.#separateBody.body.subarray(this.#separateBody.arrivedBytes);
     const capacityBytes = this.#bytes.length;
     if (this.#start === this.#end) {
       const retained = capacityBytes > this.#retainBytes ? this.#retainBytes : capacityBytes;
       this.#moveTo(Math.max(retained, this.#wantBytes));
     } else if (this.#start + this.#wantBytes > capacityBytes) {
-      // The frame doesn't fit after #start. Its length was checked, so the buffer stays bounded.
+      // The frame does not fit after #start. Its length was validated, so the buffer stays bounded.
       this.#moveTo(Math.max(capacityBytes, this.#wantBytes));
     } else if (this.#start > 0 && capacityBytes - this.#end < capacityBytes / 4) {
-      this.#moveTo(capacityBytes); // moving the rest is cheaper than short reads
+      this.#moveTo(capacityBytes); // compacting is cheaper than small reads
     }
     const space = this.#bytes.subarray(this.#end);
-    // What has arrived of a long body is copied to its memory: that shouldn't be much.
-    return this.bodyMemory === null ? space : space.subarray(0, LONG_BODY_BYTES);
+    // Limit the read, because the received prefix of a large body must be copied to its separate buffer.
+    return this.bodyMemory === null ? space : space.subarray(0, LARGE_BODY_BYTES);
   }
 
   /** Call after `count` bytes were read into `space()`. */
   filled(count: number): void {
-    if (this.#apart !== null) {
-      this.#apart.arrivedBytes += count;
+    if (this.#separateBody !== null) {
+      this.#separateBody.arrivedBytes += count;
       return;
     }
     this.#end += count;
@@ -159,22 +158,22 @@ export class FrameReader {
   }
 
   /**
-   * Moves to the next complete frame; false if more bytes are needed.
+   * Advances to the next complete frame. Returns false if more bytes are needed.
    *
-   * @throws {MalformedError} if these bytes can't be a frame. Then nothing after them can be trusted.
+   * @throws {MalformedError} if the bytes are not a valid frame. The rest of the stream is then unusable.
    */
   next(): boolean {
-    if (this.#apart !== null) return this.#nextSeparateBody(this.#apart);
+    if (this.#separateBody !== null) return this.#nextSeparateBody(this.#separateBody);
     this.#wantBytes = 0;
     const at = this.#start;
     if (this.#end - at < 4) return false;
     const length = this.#view.getUint32(at, true);
     if (length < LENGTH_OVERHEAD_BYTES || length - LENGTH_OVERHEAD_BYTES > this.maxBodyBytes) {
       if (isTlsAlert(this.#bytes.subarray(at))) {
-        throw new MalformedError("It speaks TLS: give all nodes --tls-cert, or none.");
+        throw new MalformedError("The peer uses TLS: set --tls-cert on all nodes or on none.");
       }
       throw new MalformedError(
-        `A frame says it has ${length} bytes; possible are ${LENGTH_OVERHEAD_BYTES} to ` +
+        `Invalid frame length ${length}: expected ${LENGTH_OVERHEAD_BYTES} to ` +
           `${LENGTH_OVERHEAD_BYTES + this.maxBodyBytes}.`,
       );
     }
@@ -192,46 +191,46 @@ export class FrameReader {
 
   #readHeader(at: number): void {
     const kind = this.#view.getUint8(at + 4);
-    if (kind < 1 || kind > LAST_KIND) throw new MalformedError(`No frame has kind ${kind}.`);
+    if (kind < 1 || kind > LAST_KIND) throw new MalformedError(`Unknown frame kind ${kind}.`);
     this.kind = kind as FrameKind;
     this.method = this.#view.getUint32(at + 4, true) >>> 8;
     this.callId = this.#view.getUint32(at + 8, true);
   }
 
-  /** Lets the incomplete frame at `#start` arrive in memory of its own, if it is long and there is some. */
+  /** Switches the incomplete frame at `#start` to a separate buffer, if it is large and a buffer is available. */
   #beginSeparateBody(bodyBytes: number): boolean {
     const bodyStart = this.#start + FRAME_HEADER_BYTES;
-    if (bodyBytes < LONG_BODY_BYTES || this.#end < bodyStart || !this.bodyMemory) return false;
+    if (bodyBytes < LARGE_BODY_BYTES || this.#end < bodyStart || !this.bodyMemory) return false;
     this.#readHeader(this.#start);
     const memory = this.bodyMemory(this, bodyBytes);
     if (memory === null) return false;
     const arrived = this.#bytes.subarray(bodyStart, this.#end);
     memory.set(arrived);
-    this.#apart = { body: memory.subarray(0, bodyBytes), arrivedBytes: arrived.length };
+    this.#separateBody = { body: memory.subarray(0, bodyBytes), arrivedBytes: arrived.length };
     this.#start = this.#end;
     return true;
   }
 
-  /** The header's fields were set when the body began: nothing else arrives in between. */
+  /** The header fields are still valid from the start of the body, because frames are not interleaved. */
   #nextSeparateBody({ body, arrivedBytes }: SeparateBody): boolean {
     if (arrivedBytes < body.length) return false;
     this.body = body;
     this.isBodySeparate = true;
-    this.#apart = null;
+    this.#separateBody = null;
     return true;
   }
 
-  /** Returns a reader for the time after the handshake, with larger bounds and the bytes that have arrived. */
+  /** Returns a reader with larger limits for use after the handshake. It takes over the unread bytes. */
   upgraded(options: { bufferBytes: number; maxBodyBytes: number }): FrameReader {
     const larger = new FrameReader(options);
     const { rest } = this;
-    assert(rest.length <= options.bufferBytes, "the larger buffer holds the rest of the smaller");
+    assert(rest.length <= options.bufferBytes, "the unread bytes fit the new buffer");
     larger.#bytes.set(rest);
     larger.#end = rest.length;
     return larger;
   }
 
-  /** What has arrived after the current frame. */
+  /** The bytes received after the current frame. */
   get rest(): Uint8Array {
     return this.#bytes.subarray(this.#start, this.#end);
   }
@@ -242,8 +241,7 @@ export class FrameReader {
   }
 
   /**
-   * Moves the remaining bytes to the start of a buffer of `capacityBytes`. Reuses the present buffer if it has that
-   * size.
+   * Moves the unread bytes to the start of a buffer of `capacityBytes`. Reuses the current buffer if it has that size.
    */
   #moveTo(capacityBytes: number): void {
     if (capacityBytes === this.#bytes.length) {

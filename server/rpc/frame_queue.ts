@@ -1,5 +1,5 @@
 /**
- * The outgoing frames of one connection.
+ * The send queue of one connection.
  *
  * @module
  */
@@ -7,44 +7,44 @@
 import { HEAD_BYTES_MAX, WRITE_BYTES_MAX } from "./authenticated_connection.ts";
 import { FRAME_HEADER_BYTES, type FrameHeader, FrameKind, writeFrame } from "./frame.ts";
 
-/** Bytes of frames that may wait for one connection, if bodies have their default limit. */
+/** Maximum size of one connection's queued frames, at the default body size limit. */
 const MAX_OUTGOING_BYTES = 64 * 1024 * 1024;
-/** One-way messages and pings may exceed that by so much. */
+/** Additional capacity that is reserved for one-way messages and pings. */
 const ONE_WAY_BYTES = 8 * 1024 * 1024;
 const FIRST_BUFFER_BYTES = 64 * 1024;
-/** A larger buffer is not kept. */
+/** Maximum size of a pooled buffer. */
 const RETAINED_BUFFER_BYTES = 2 * 1024 * 1024;
-/** Buffers that are kept while nothing waits. */
+/** Maximum number of pooled buffers. */
 const SPARE_BUFFERS_MAX = 2;
 
-/** Bytes of frames that may wait for one connection: at least two of the largest. */
+/** Returns the capacity of a send queue in bytes. It holds at least two frames of the maximum size. */
 export function outgoingBytesMax(maxBodyBytes: number): number {
   return Math.max(MAX_OUTGOING_BYTES, 2 * (maxBodyBytes + FRAME_HEADER_BYTES));
 }
 
-/** Where frames are written to: a `Connection`, or an `AuthenticatedConnection`, which describes `headroomBytes`. */
+/** The destination of frames: a `Connection` or an `AuthenticatedConnection`, which documents `headroomBytes`. */
 export interface FrameConnection {
   write(bytes: Uint8Array, headroomBytes?: number): Promise<void>;
 }
 
-/** A long body. It is not copied, but sent from where it is. */
-export interface LongBody {
-  /** Its first bytes. */
+/** A large body that is sent without copying. */
+export interface LargeBody {
+  /** The first bytes of the body. */
   readonly head: Uint8Array;
-  /** All others. They must not change before `release`. */
+  /** The remainder. It must not be modified before `release` is called. */
   readonly rest: Uint8Array;
-  /** Called once, when nobody needs `rest` any more. */
+  /** Called once, when `rest` is no longer needed. */
   readonly release: () => void;
   /**
-   * So many bytes before `rest`, in the same memory, may be overwritten. If the frame's header and `head` fit there, the
-   * frame takes one write, and the other side wakes up once for it.
+   * Number of bytes before `rest` in its buffer that may be overwritten. If the frame header and `head` fit there, the
+   * frame needs only one write and one wakeup of the receiver.
    */
   readonly headroomBefore?: number | undefined;
 }
 
-interface LongFrame {
+interface LargeFrame {
   readonly header: FrameHeader;
-  readonly body: LongBody;
+  readonly body: LargeBody;
 }
 
 interface Buffer {
@@ -54,14 +54,13 @@ interface Buffer {
 }
 
 /**
- * Copies frames into one buffer while another one is being written. All frames that are queued during a write go out in
- * the next one.
+ * Double-buffers outgoing frames: all frames that are queued during a write are batched into the next write.
  *
- * Frames with a {@link LongBody} are sent one at a time, and others that are waiting go before each of them. So a few
- * megabytes for a client don't delay an acknowledgement.
+ * Frames with a {@link LargeBody} are sent one at a time, and other queued frames go before each of them. A large
+ * response for a client therefore does not delay an acknowledgement.
  *
- * ⛔ If more than one buffer waits, one-way messages and pings go before them. Otherwise Raft's heartbeats would wait
- * behind up to 64 MiB of records. On a slow network the cluster would lose its leader whenever a node has much to copy.
+ * ⛔ If more than one buffer is queued, one-way messages and pings take priority. Otherwise Raft heartbeats would wait
+ * behind up to 64 MiB of records, and on a slow network heavy replication would cost the cluster its leader.
  */
 export class FrameQueue {
   readonly #connection: FrameConnection;
@@ -69,20 +68,20 @@ export class FrameQueue {
   readonly #onBroken: (error: unknown) => void;
   readonly #onWritten: () => void;
   #filling = makeBuffer(FIRST_BUFFER_BYTES);
-  /** Buffers that were filled before, the oldest first. */
+  /** Full buffers that wait to be written, oldest first. */
   readonly #full: Buffer[] = [];
-  /** What goes before them. */
+  /** Priority frames, which are written before the full buffers. */
   #urgent = makeBuffer(0);
   readonly #spare: Buffer[] = [];
   /** Bytes of copied frames that are not written yet. */
   #copiedBytes = 0;
-  readonly #long: LongFrame[] = [];
-  #longBytes = 0;
+  readonly #long: LargeFrame[] = [];
+  #largeBytes = 0;
   #isBusy = false;
   #isClosed = false;
   #drainWaiters: { belowBytes: number; resolve: () => void }[] = [];
 
-  /** @param options `onWritten` is called whenever the connection has taken bytes. */
+  /** @param options `onWritten` is called after each completed write. */
   constructor(
     connection: FrameConnection,
     options: { maxBytes: number; onBroken: (error: unknown) => void; onWritten: () => void },
@@ -95,18 +94,18 @@ export class FrameQueue {
 
   /** Bytes that are queued or being written. */
   get queuedBytes(): number {
-    return this.#copiedBytes + this.#longBytes;
+    return this.#copiedBytes + this.#largeBytes;
   }
 
-  /** Whether it takes a frame with a body of so many bytes. */
+  /** Whether a frame with a body of this size fits in the queue. */
   hasCapacityFor(bodyBytes: number, maxBytes = this.#maxBytes): boolean {
     return !this.#isClosed && this.queuedBytes + FRAME_HEADER_BYTES + bodyBytes <= maxBytes;
   }
 
-  /** Copies and queues the frame; false if that would exceed the bound, or the connection is closed. */
+  /** Copies and queues a frame. Returns false if the queue is full or closed. */
   push(header: FrameHeader, body: Uint8Array): boolean {
     const mayOvertake = isOneWay(header.kind);
-    // ⛔ Otherwise the requests of many clients would leave no room for heartbeats.
+    // ⛔ Reserve capacity, or client requests could fill the queue and block heartbeats.
     const maxBytes = this.#maxBytes + (mayOvertake ? ONE_WAY_BYTES : 0);
     if (!this.hasCapacityFor(body.length, maxBytes)) return false;
     const isUrgent = this.#full.length > 0 && mayOvertake;
@@ -117,17 +116,17 @@ export class FrameQueue {
   }
 
   /**
-   * Queues a frame whose body is sent from where it is. Frames that are queued later may overtake it. Returns false as
-   * {@link push} does; `release` is called in any case.
+   * Queues a frame without copying its body. Later frames may overtake it. Returns false if the queue is full or
+   * closed. `release` is called in either case.
    */
-  pushLong(header: FrameHeader, body: LongBody): boolean {
+  pushLarge(header: FrameHeader, body: LargeBody): boolean {
     const { head, rest, release } = body;
     if (!this.hasCapacityFor(head.length + rest.length)) {
       release();
       return false;
     }
     this.#long.push({ header, body });
-    this.#longBytes += rest.length;
+    this.#largeBytes += rest.length;
     this.#wake();
     return true;
   }
@@ -135,7 +134,7 @@ export class FrameQueue {
   #wake(): void {
     if (this.#isBusy) return;
     this.#isBusy = true;
-    // Frames that are queued in the same turn go out together.
+    // Batch the frames that are queued in the same event loop turn.
     queueMicrotask(() => this.#writeAll());
   }
 
@@ -167,7 +166,7 @@ export class FrameQueue {
         const full = this.#full.shift();
         if (full !== undefined) await this.#writeBuffer(full);
         const long = this.#long.shift();
-        if (long !== undefined) await this.#writeLong(long);
+        if (long !== undefined) await this.#writeLarge(long);
         else if (full === undefined) await this.#writeBuffer(this.#takeFilling());
         if (this.#drainWaiters.length > 0) this.#wakeDrainWaiters();
       }
@@ -178,14 +177,14 @@ export class FrameQueue {
     }
   }
 
-  /** Returns the buffer that takes frames now. Another one takes the next frames. */
+  /** Returns the buffer that is being filled, and replaces it with an empty one. */
   #takeFilling(): Buffer {
     const taken = this.#filling;
     this.#filling = this.#spare.pop() ?? makeBuffer(FIRST_BUFFER_BYTES);
     return taken;
   }
 
-  /** Writes frames that were copied. */
+  /** Writes a buffer of copied frames. */
   async #writeBuffer(buffer: Buffer): Promise<void> {
     const { at, bytes } = buffer;
     await this.#write(bytes.subarray(0, at), HEAD_BYTES_MAX);
@@ -195,34 +194,34 @@ export class FrameQueue {
     if (isKept && this.#spare.length < SPARE_BUFFERS_MAX) this.#spare.push(buffer);
   }
 
-  async #writeLong({ header, body }: LongFrame): Promise<void> {
+  async #writeLarge({ header, body }: LargeFrame): Promise<void> {
     const { head, rest, headroomBefore = 0 } = body;
     const frame = { header, body: head, restBytes: rest.length };
-    const isApart = headroomBefore < FRAME_HEADER_BYTES + head.length;
+    const isSeparate = headroomBefore < FRAME_HEADER_BYTES + head.length;
     try {
-      if (isApart || this.#filling.at > 0) {
+      if (isSeparate || this.#filling.at > 0) {
         const before = this.#takeFilling();
-        if (isApart) this.#copy(before, frame);
+        if (isSeparate) this.#copy(before, frame);
         await this.#writeBuffer(before);
       }
       const restHeadroomBytes = headroomBefore - FRAME_HEADER_BYTES - head.length;
-      if (isApart) await this.#write(rest);
+      if (isSeparate) await this.#write(rest);
       else await this.#write(withHead(rest, frame), restHeadroomBytes);
     } finally {
       this.#release(body);
     }
   }
 
-  #release({ rest, release }: LongBody): void {
-    this.#longBytes -= rest.length;
+  #release({ rest, release }: LargeBody): void {
+    this.#largeBytes -= rest.length;
     release();
   }
 
-  /** Writes so much at a time that one sees that the other side takes it, even on a slow link. */
+  /** Writes in bounded chunks, so that progress is observable even on a slow link. */
   async #write(bytes: Uint8Array, headroomBytes = 0): Promise<void> {
     for (let from = 0; from < bytes.length && !this.#isClosed; from += WRITE_BYTES_MAX) {
-      const piece = bytes.subarray(from, from + WRITE_BYTES_MAX);
-      await this.#connection.write(piece, from === 0 ? headroomBytes : 0);
+      const chunk = bytes.subarray(from, from + WRITE_BYTES_MAX);
+      await this.#connection.write(chunk, from === 0 ? headroomBytes : 0);
       this.#onWritten();
     }
   }
@@ -250,12 +249,12 @@ export class FrameQueue {
   }
 }
 
-/** Whether the order of the frame and calls doesn't matter. */
+/** Whether the frame may be reordered relative to requests and responses. */
 function isOneWay(kind: FrameKind): boolean {
   return kind === FrameKind.oneway || kind === FrameKind.ping || kind === FrameKind.pong;
 }
 
-/** Writes the frame's first bytes before the others. */
+/** Writes the frame header and the body's head into the headroom before `rest`. */
 function withHead(
   rest: Uint8Array,
   frame: { header: FrameHeader; body: Uint8Array; restBytes: number },

@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { fake } from "../../tests/helpers/fake.ts";
 import { concatBytes, type Connection } from "../../world/mod.ts";
 import { FrameKind, FrameReader } from "./frame.ts";
-import { FrameQueue, type LongBody } from "./frame_queue.ts";
+import { FrameQueue, type LargeBody } from "./frame_queue.ts";
 
-/** A connection whose writes end when the test says so. */
+/** A connection whose writes the test completes manually. */
 class HeldConnection {
   readonly written: Uint8Array[] = [];
   readonly #ends: (() => void)[] = [];
@@ -15,7 +15,7 @@ class HeldConnection {
     },
   });
 
-  /** Ends `count` writes, one after the other. */
+  /** Completes `count` writes in order. */
   async end(count: number): Promise<void> {
     for (let i = 0; i < count; i++) {
       await settled();
@@ -35,16 +35,16 @@ function newQueue(maxBytes = 10_000_000): { queue: FrameQueue; held: HeldConnect
   return { queue, held };
 }
 
-function longBody(fill: number, released: number[]): LongBody {
+function longBody(fill: number, released: number[]): LargeBody {
   const rest = new Uint8Array(100_000).fill(fill);
   return { head: Uint8Array.of(fill), rest, release: () => released.push(fill) };
 }
 
-Deno.test("FrameQueue.pushLong() sends a body from where it is, after the short frames that wait", async () => {
+Deno.test("FrameQueue.pushLarge() sends a body without copying, after the queued small frames", async () => {
   const { queue, held } = newQueue();
   const released: number[] = [];
   const bodies = [1, 2].map((fill) => longBody(fill, released));
-  bodies.forEach((body, i) => assert.ok(queue.pushLong(header(i + 1), body)));
+  bodies.forEach((body, i) => assert.ok(queue.pushLarge(header(i + 1), body)));
   await held.end(1);
   assert.equal(held.written[1]!.buffer, bodies[0]!.rest.buffer);
   assert.ok(queue.push(header(3), Uint8Array.of(9)));
@@ -62,12 +62,12 @@ Deno.test("FrameQueue.pushLong() sends a body from where it is, after the short 
   assert.deepEqual(frames, [[1, 100_001], [3, 1], [2, 100_001]]);
 });
 
-Deno.test("FrameQueue.pushLong() sends all in one write if there is room before the body", async () => {
+Deno.test("FrameQueue.pushLarge() uses a single write if the body has enough headroom", async () => {
   for (const headroomBefore of [12, 13]) {
     const { queue, held } = newQueue();
     const rest = new Uint8Array(70_000).fill(7).subarray(20);
     const body = { head: Uint8Array.of(1), rest, headroomBefore, release: () => {} };
-    assert.ok(queue.pushLong(header(5), body));
+    assert.ok(queue.pushLarge(header(5), body));
     await held.end(headroomBefore === 12 ? 2 : 1);
     assert.equal(queue.queuedBytes, 0);
     const reader = new FrameReader({ bufferBytes: 100_000, maxBodyBytes: 100_000 });
@@ -81,7 +81,7 @@ Deno.test("FrameQueue.pushLong() sends all in one write if there is room before 
   }
 });
 
-Deno.test("FrameQueue sends one-way messages before the calls that wait, and calls in their order", async () => {
+Deno.test("FrameQueue prioritizes one-way messages, and preserves the order of requests", async () => {
   const { queue, held } = newQueue(100_000_000);
   const push = (kind: FrameKind, callId: number, bytes: number) =>
     assert.ok(queue.push({ kind, method: 1, callId }, new Uint8Array(bytes)));
@@ -105,7 +105,7 @@ Deno.test("FrameQueue sends one-way messages before the calls that wait, and cal
   assert.deepEqual(frames.slice(3, 5), ["100 bytes", "200 bytes"]);
 });
 
-Deno.test("FrameQueue takes a heartbeat, but not any number of them, when calls leave no room", async () => {
+Deno.test("FrameQueue accepts a bounded number of heartbeats when it is full of requests", async () => {
   const { queue, held } = newQueue(3_000_000);
   const request = { kind: FrameKind.request, method: 1, callId: 1 };
   const oneWay = { kind: FrameKind.oneway, method: 1, callId: 0 };
@@ -122,16 +122,16 @@ Deno.test("FrameQueue takes a heartbeat, but not any number of them, when calls 
   await held.end(1);
 });
 
-Deno.test("FrameQueue releases each long body once, also if it is refused or never sent", async () => {
+Deno.test("FrameQueue releases each large body once, even if it is rejected or never sent", async () => {
   const { queue, held } = newQueue(250_000);
   const released: number[] = [];
-  const pushed = [1, 2, 3].map((fill) => queue.pushLong(header(fill), longBody(fill, released)));
+  const pushed = [1, 2, 3].map((fill) => queue.pushLarge(header(fill), longBody(fill, released)));
   assert.deepEqual([pushed, released], [[true, true, false], [3]]);
   await held.end(1);
   queue.close();
   assert.deepEqual(released, [3, 2]); // the first one is being written
   await held.end(1);
   assert.deepEqual(released, [3, 2, 1]);
-  assert.equal(queue.pushLong(header(4), longBody(4, released)), false);
+  assert.equal(queue.pushLarge(header(4), longBody(4, released)), false);
   assert.deepEqual(released, [3, 2, 1, 4]);
 });

@@ -13,7 +13,7 @@ interface Frame {
   body: Uint8Array;
 }
 
-/** Feeds bytes in pieces of the given sizes, like reads do. */
+/** Feeds bytes in chunks of the given sizes, as socket reads would. */
 function readAll(bytes: Uint8Array, pieces: number[], reader = new FrameReader(small)): Frame[] {
   const frames: Frame[] = [];
   let at = 0;
@@ -50,7 +50,7 @@ Deno.test("FrameReader throws only MalformedError and stays within its memory bo
   const pieces = fc.array(fc.integer({ min: 1, max: 64 }), { minLength: 1 });
   const anyBytes = fc.oneof(
     fc.uint8Array({ maxLength: 2000 }),
-    // Bytes that look like frames at their beginning.
+    // Bytes that start like valid frames.
     fc.array(fc.tuple(fc.nat(600), fc.nat(12), fc.uint8Array({ maxLength: 600 }))).map((parts) =>
       concatBytes(parts.map(([length, kind, rest]) => {
         const bytes = new Uint8Array(5 + rest.length);
@@ -72,7 +72,7 @@ Deno.test("FrameReader throws only MalformedError and stays within its memory bo
   }));
 });
 
-Deno.test("FrameReader refuses impossible lengths before it allocates them", () => {
+Deno.test("FrameReader rejects invalid lengths before it allocates memory", () => {
   for (const length of [0, 7, 509, 2 ** 32 - 1]) {
     const reader = new FrameReader(small);
     const bytes = new Uint8Array(4);
@@ -118,7 +118,7 @@ function readOne(reader: FrameReader, bytes: Uint8Array): void {
   reader.filled(bytes.length);
 }
 
-Deno.test("FrameReader puts long bodies into the memory that it is given", () => {
+Deno.test("FrameReader reads large bodies into the supplied buffers", () => {
   const frame = fc.record({
     callId: fc.nat(3),
     kind: fc.constantFrom(FrameKind.request, FrameKind.response),
@@ -140,7 +140,7 @@ Deno.test("FrameReader puts long bodies into the memory that it is given", () =>
         return given.at(-1)!;
       };
       const bytes = concatBytes(expected.map(({ body, ...header }) => encodeFrame(header, body)));
-      // A piece of one byte each would take too long.
+      // One-byte chunks would make the test too slow.
       assert.deepEqual(readAll(bytes, [...sizes, 50_000], reader), expected);
       const inMemory = expected.filter(({ body }) =>
         given.some((memory) => memory.length === body.length + 10 && memory[0] === body[0])

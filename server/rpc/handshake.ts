@@ -1,41 +1,41 @@
 /**
- * The handshake between two nodes. Each one says who it is, proves that it belongs to the cluster, and either may refuse
- * the other.
+ * The handshake between two nodes. Each node identifies and authenticates itself, and either may reject the other.
  *
  * | frame | from | body |
  * | ----- | ---- | ---- |
- * | `hello` | the connecting side | see below |
- * | `challenge` | the other side | nonce uuid; the newest rotation of the nodes' secret, if the hello claims that |
- * | `proof` | the connecting side | HMAC over the two frames before (proof.ts), then its newest rotation, if that is another; empty: it has no key |
- * | `welcome` | the other side | HMAC over all frames before and the rest of this one, as bytes; then as `hello` |
- * | or `refused` | the other side | see below |
+ * | `hello` | initiator | see below |
+ * | `challenge` | acceptor | nonce (uuid); the latest secret rotation, if the hello claims the cluster secret |
+ * | `proof` | initiator | HMAC over both earlier frames (proof.ts), empty without a key; its rotation, if different |
+ * | `welcome` | acceptor | HMAC (bytes) over the transcript and the remainder of this frame; the fields of `hello` |
+ * | or `refused` | acceptor | see below |
  *
- * ⛔ Until the proof is there, the `hello` is only a stranger's text: nothing may follow from it. The side that connects
- * proves itself first. Otherwise anybody could connect, and then try passwords on the answer at home.
+ * ⛔ The `hello` is untrusted until the proof arrives, and must have no effect before then. The initiator authenticates
+ * first. Otherwise any host could connect and run an offline brute-force attack on the response.
  *
- * A rotation authenticates itself (membership/sealed_secret.ts). So a node that has missed one adopts it before the proof,
- * on either side, and both prove the newest secret.
+ * A secret rotation is self-authenticating (membership/sealed_secret.ts). A node on either side that has missed one
+ * adopts it before the proof, so both sides authenticate with the latest secret.
  *
- * The connecting side checks the `welcome`, and may send `refused` itself. Bodies of `hello` and `welcome`:
+ * The initiator verifies the `welcome`, and may itself send `refused`. The body of `hello` and `welcome`:
  *
  * | field | type | |
  * | ----- | ---- | - |
  * | magic | 4 bytes | `WALN` |
  * | version | u16 | the sender's protocol version |
- * | purpose | u8 | 0 the node's only stream, 1 a visit (spec/DESIGN.md §7, joining) |
- * | has packet MAC | u8 | 1: the sender has the fast MAC for what follows the handshake (authenticated_connection.ts) |
+ * | purpose | u8 | 0: the node's persistent connection; 1: a one-shot connection, used for joining |
+ * | has packet MAC | u8 | 1 if the sender supports the fast MAC (authenticated_connection.ts) |
  * | nonce | uuid | random |
- * | for node | u32 | whom it is meant for; 0: whoever is at the address |
- * | claim | u8 | what it proves itself with (`ClaimKind` in proof.ts) |
- * | token's end | u64 | seconds since 1970; 0: it has no token |
+ * | for node | u32 | id of the target node, or 0 for any node at the address |
+ * | claim | u8 | the type of credential (`ClaimKind` in proof.ts) |
+ * | token expiry | u64 | Unix time in seconds, or 0 without a token |
  * | node id | u32 | |
- * | cluster | uuid | all zero: the node belongs to none yet |
- * | incarnation | uuid | made with the data directory |
- * | node epoch | uuid | made at each start |
+ * | cluster | uuid | all zero if the node has not joined a cluster yet |
+ * | incarnation | uuid | generated with the data directory |
+ * | node epoch | uuid | generated at each start |
  * | raft address | string | `HOST:PORT` for other nodes |
  * | client address | string | `HOST:PORT` for clients |
- * | past node epochs | 1 and a uuid, or 0; u32, that many uuids | what the directory remembers (server/rpc/node_epochs.ts): the confirmed epoch, if there is one, and the pending ones |
- * | rollback counter | u64 | its value when the process began (server/cluster/rollback_detection/) |
+ * | confirmed epoch | u8, uuid | 1 and the confirmed node epoch, or just 0 (node_epochs.ts) |
+ * | pending epochs | u32, uuids | the number of pending node epochs, and the epochs |
+ * | rollback counter | u64 | its value at process start (server/cluster/rollback_detection/) |
  *
  * Later versions may add fields at the end. Older nodes ignore them. Body of `refused`:
  *
@@ -43,7 +43,7 @@
  * | ----- | ---- | - |
  * | reason | string | |
  * | code | u8 | {@link RejectionCode} |
- * | proof | bytes | HMAC over all frames before, reason and code; empty: the other side had proved nothing |
+ * | proof | bytes | HMAC over the transcript, reason and code; empty if the rejected node did not authenticate |
  *
  * @module
  */
@@ -90,23 +90,23 @@ import {
 } from "./proof.ts";
 
 /**
- * The protocol version of this program. Nodes whose versions differ by at most one work together. A node reads metadata
- * up to the format of the same number (server/metadata/command.ts).
+ * The inter-node protocol version. Nodes are compatible if their versions differ by at most one. A node can read
+ * metadata versions up to the same number (server/metadata/command.ts).
  */
 export const PROTOCOL_VERSION = 1;
 /** The cluster UUID of a node that belongs to no cluster yet. */
 export const NO_CLUSTER = "00000000-0000-0000-0000-000000000000";
-/** A `welcome` needs none: it answers to two that are signed with it. */
+/** A `welcome` needs no nonce, because its proof covers the nonces of `hello` and `challenge`. */
 const NO_NONCE = NO_CLUSTER;
 const NO_PROOF = new Uint8Array(0);
 const NONCE_BYTES = 16;
 const PROOF_BYTES = 32;
-/** Largest body of a handshake frame. A rotation for 256 nodes has 43 KiB. */
+/** Maximum body size of a handshake frame. A secret rotation for 256 nodes takes 43 KiB. */
 export const MAX_HANDSHAKE_BODY_BYTES = 48 * 1024;
 const MAX_REASON_BYTES = 1024;
 const MAGIC = 0x4e4c4157; // "WALN" as little-endian u32
 
-/** What a node tells about itself. */
+/** The identity that a node presents in the handshake. */
 export interface NodeIdentity {
   nodeId: number;
   /** {@link NO_CLUSTER} while joining. */
@@ -115,92 +115,92 @@ export interface NodeIdentity {
   nodeEpoch: string;
   raftAddress: Address;
   clientAddress: Address;
-  /** Earlier node epochs of the directory. */
+  /** Earlier node epochs of the data directory. */
   pastNodeEpochs: PastNodeEpochs;
-  /** The directory's rollback counter when the process began. */
+  /** The data directory's rollback counter at process start. */
   rollbackCounter: number;
 }
 
-/** `stream`: a node's only lasting connection to another node. `visit`: a connection for a single call. */
+/** `stream` is a node's one persistent connection to a peer. `visit` is a one-shot connection for a single RPC. */
 export type ConnectionPurpose = "stream" | "visit";
 
-/** What a `hello` says besides who sends it. */
+/** The fields of a `hello` other than the sender's identity. */
 export interface Opening {
   purpose: ConnectionPurpose;
   nonce: string;
-  /** The node that it is meant for; 0: whoever is at the address. */
+  /** Id of the target node, or 0 for any node at the address. */
   forNode: number;
   claim: Claim;
   /** Whether the sender has `Network.packetMac`. */
   hasPacketMac: boolean;
 }
 
-/** What the other side of a connection has sent about itself. */
+/** The remote node's identity and authentication state. */
 export interface Hello extends NodeIdentity, Omit<Opening, "nonce"> {
   version: number;
-  /** ⛔ Whether it has proved its {@link claim}. If not, a stranger may have written all of this. */
-  isProved: boolean;
-  /** ⛔ What it has proved is a secret that was replaced. Such a node must be refused. */
+  /** ⛔ Whether the node has authenticated its {@link claim}. If not, all other fields are untrusted. */
+  isAuthenticated: boolean;
+  /** ⛔ Whether the node authenticated with a secret that has been rotated out. Such a node must be rejected. */
   isOutdated?: boolean;
-  /** Missing in a cluster with a password. */
+  /** Absent in a cluster that uses a password. */
   session?: SecretSession;
 }
 
-/** Why a node is refused. */
+/** The reason for rejecting a node. */
 export const RejectionCode = {
-  /** It may be accepted later. */
+  /** A transient rejection. */
   notNow: 0,
-  /** Its incarnation was removed from the cluster. Final. */
+  /** The node's incarnation was removed from the cluster. Permanent. */
   removed: 1,
-  /** Its id belongs to another data directory, as far as the other side knows. */
+  /** In the rejecting node's metadata, the node id belongs to another data directory. */
   otherDisk: 2,
-  /** It belongs to another cluster. */
+  /** The node belongs to another cluster. */
   otherCluster: 3,
-  /** Its data directory is an older copy. Final. */
+  /** The node's data directory was rolled back. Permanent. */
   rolledBackCopy: 4,
-  /** Another process with its id and data directory is connected. It may be accepted when that one is gone. */
+  /** Another process with the same id and data directory is connected. Transient until that process exits. */
   alreadyRunning: 5,
-  /** The other side has the same id. Mostly the node has connected to itself. */
+  /** The rejecting node has the same id. This usually means that the node has connected to itself. */
   sameId: 6,
-  /** The other side belongs to no cluster yet. */
+  /** The rejecting node has not joined a cluster yet. */
   noCluster: 7,
-  /** A new node needs a token to join the other side's cluster. */
+  /** The cluster requires a join token from new nodes. */
   needsToken: 8,
 } as const;
 /** One of {@link RejectionCode}, or a code of a later version. */
 export type RejectionCode = number;
 
-/** What the refusing side sends. */
-export interface Refusal {
+/** The content of a `refused` frame. */
+export interface Rejection {
   reason: string;
   code: RejectionCode;
-  /** Whether it has proved that it belongs to the cluster. Any program can listen at the address of a node that is down. */
-  isProved: boolean;
+  /** Whether the rejection is authenticated. Any process can listen at the address of a node that is down. */
+  isAuthenticated: boolean;
 }
 
 /**
- * Whether a node is accepted. The reason appears in both nodes' logs, so it should say what to do. The default code is
- * `notNow`.
+ * The decision to accept or reject a node. The reason appears in both nodes' logs, so it should be actionable. The
+ * default code is `notNow`.
  */
 export type Admission =
   | { ok: true }
-  | { refuse: string; code?: RejectionCode; isWrongPassword?: boolean };
-/** The node's policy, for connections in both directions. */
+  | { reject: string; code?: RejectionCode; isFailedLogin?: boolean };
+/** The node's admission policy, for both incoming and outgoing connections. */
 export type Admit = (hello: Hello, side: "incoming" | "outgoing") => Admission;
 
-/** One side has refused the other. */
+/** One side rejected the other during the handshake. */
 export class HandshakeRejectedError extends Error {
   override readonly name = "HandshakeRejectedError";
   constructor(
     message: string,
-    /** What the other side sent; `null` if this side refused. */
-    readonly byOther: Refusal | null,
+    /** The remote node's rejection, or `null` if the local node rejected the connection. */
+    readonly byOther: Rejection | null,
   ) {
     super(message);
   }
 }
 
-/** What follows magic and version in `hello` and `welcome`. */
+/** The fields that follow the magic and version in `hello` and `welcome`. */
 const HELLO = struct<NodeIdentity & Opening>({
   purpose: oneOf(["stream", "visit"]),
   hasPacketMac: bool,
@@ -224,36 +224,36 @@ export function encodeHello(self: NodeIdentity, opening: Opening): Uint8Array {
   return writer.copy();
 }
 
-/** Nothing in it is proved yet. @throws {MalformedError} if it is not a hello of a version that this one can read. */
+/** Decodes an unauthenticated `hello`. @throws {MalformedError} if it is invalid or its version is unreadable. */
 export function decodeHello(body: Uint8Array): Hello {
   const reader = new ByteReader(body);
   const version = readVersion(reader);
-  const { nonce: _, ...hello } = HELLO.read(reader); // the nonce only has to be signed
-  return { ...hello, version, isProved: false };
+  const { nonce: _, ...hello } = HELLO.read(reader); // the nonce matters only for the transcript
+  return { ...hello, version, isAuthenticated: false };
 }
 
 function readVersion(reader: ByteReader): number {
   if (reader.u32() !== MAGIC) {
-    throw new MalformedError("The other side is not a Walrus node (is this a client port?).");
+    throw new MalformedError("The peer is not a Walrus node (is this a client port?).");
   }
   return reader.u16();
 }
 
 /**
- * Why the protocol version in a `hello` doesn't fit; `undefined` if it does. Check it first: other versions may have other
- * fields.
+ * Returns an error message if the protocol version in a `hello` is incompatible. Call it before decoding, because other
+ * versions may have different fields.
  *
  * @throws {MalformedError}
  */
 export function versionRejection(body: Uint8Array): string | undefined {
   const version = readVersion(new ByteReader(body));
   if (Math.abs(version - PROTOCOL_VERSION) <= 1) return undefined;
-  return `One node speaks protocol version ${version}, the other one version ${PROTOCOL_VERSION}; only ` +
-    `neighbouring versions work together. Upgrade the older one step by step.`;
+  return `Incompatible protocol versions ${version} and ${PROTOCOL_VERSION}: nodes may differ by ` +
+    `at most one version. Upgrade the older node one version at a time.`;
 }
 
 /** Encodes the body of `refused`, without the proof. */
-export function encodeRejection({ code, reason }: Pick<Refusal, "code" | "reason">): Uint8Array {
+export function encodeRejection({ code, reason }: Pick<Rejection, "code" | "reason">): Uint8Array {
   let text = reason;
   while (new TextEncoder().encode(text).length > MAX_REASON_BYTES) {
     text = text.slice(0, Math.floor(text.length / 2));
@@ -261,38 +261,38 @@ export function encodeRejection({ code, reason }: Pick<Refusal, "code" | "reason
   return new ByteWriter().string(text).u8(code).copy();
 }
 
-/** `isRight`: whether a proof is right, for what was refused. @throws {MalformedError} */
+/** Decodes the body of `refused`, and verifies its proof with `isValidProof`. @throws {MalformedError} */
 export function decodeRejection(
   body: Uint8Array,
-  isRight: (proof: Uint8Array, refused: Uint8Array) => boolean = () => false,
-): Refusal {
+  isValidProof: (proof: Uint8Array, refused: Uint8Array) => boolean = () => false,
+): Rejection {
   const reader = new ByteReader(body);
   const reason = reader.string(MAX_REASON_BYTES);
   const code = reader.u8();
   const refused = body.subarray(0, body.length - reader.remainingBytes);
-  return { reason, code, isProved: isRight(reader.rest(), refused) };
+  return { reason, code, isAuthenticated: isValidProof(reader.rest(), refused) };
 }
 
-/** What both sides need. */
+/** Options for both sides of a handshake. */
 export interface HandshakeOptions {
   clock: Clock;
   random: Random;
-  /** Called at every handshake: the identity changes when this node joins. */
+  /** Returns the local identity. Called for every handshake, because the identity changes when the node joins. */
   self: () => NodeIdentity;
   keys: NodeKeys;
   admit: Admit;
-  /** What the connection belongs to. If it encrypts nothing, nodes authenticate all that follows the handshake. */
+  /** The connection's network. If it is not encrypted, all traffic after the handshake carries MACs. */
   network: Pick<Network, "isEncrypted" | "packetMac">;
-  /** Time limit for the handshake, milliseconds. */
+  /** Timeout for the handshake, in milliseconds. */
   timeoutMs: number;
-  /** Largest body of a message; all nodes of a cluster need the same. Default: {@link MAX_BODY_BYTES}. */
+  /** Maximum body size of a message. It must be the same on all nodes. Default: {@link MAX_BODY_BYTES}. */
   maxBodyBytes?: number | undefined;
 }
 
-/** The result of a handshake. `reader` contains what arrived after it. */
+/** The result of a handshake. `reader` contains any bytes received after it. */
 export interface HandshakeResult {
   hello: Hello;
-  /** ⛔ Use it in place of the connection that was given: what comes from that one may be a stranger's. */
+  /** ⛔ Use this instead of the original connection, whose data is not authenticated. */
   connection: Connection;
   reader: FrameReader;
 }
@@ -300,9 +300,9 @@ export interface HandshakeResult {
 /**
  * Performs the handshake on the connecting side. Closes the connection if it fails.
  *
- * @param options `forNode`: the node that should be there; 0: any.
- * @throws {HandshakeRejectedError} if either side refuses, {MalformedError | NetworkError} if the other side is not a
- * node.
+ * @param options `forNode` is the id of the expected node, or 0 for any.
+ * @throws {HandshakeRejectedError} if either side rejects the other.
+ * @throws {MalformedError | NetworkError} if the peer is not a Walrus node.
  */
 export function initiateHandshake(
   connection: Connection,
@@ -316,37 +316,37 @@ export function initiateHandshake(
     const hello = encodeHello(self(), { purpose, nonce, forNode, claim, hasPacketMac });
     await writeHandshake(connection, FrameKind.hello, hello);
     await readFrame(connection, reader, FrameKind.challenge);
-    const said = [hello, reader.body.slice()];
+    const transcript = [hello, reader.body.slice()];
     const rotating = claim.kind === ClaimKind.secret ? keys.rotating : undefined;
-    const offered = said[1]!.subarray(NONCE_BYTES);
+    const offered = transcript[1]!.subarray(NONCE_BYTES);
     rotating?.learn(offered);
     const generation = rotating?.generation ?? 0, rotation = rotating?.rotation ?? offered;
     const key = rotating === undefined ? firstKey : (await keys.own()).key;
-    const proof = key === null ? NO_PROOF : prove(key, "connect", said);
+    const proof = key === null ? NO_PROOF : prove(key, "connect", transcript);
     const parts = isSameProof(rotation, offered) ? [proof] : [proof, rotation];
     await writeHandshake(connection, FrameKind.proof, concatBytes(parts));
-    const isRight = (purpose: "refuse" | "welcome") => (proof: Uint8Array, body: Uint8Array) =>
-      key !== null && isSameProof(proof, prove(key, purpose, [...said, body]));
-    await readFrame(connection, reader, FrameKind.welcome, isRight("refuse"));
+    const isValidProof = (purpose: "refuse" | "welcome") => (proof: Uint8Array, body: Uint8Array) =>
+      key !== null && isSameProof(proof, prove(key, purpose, [...transcript, body]));
+    await readFrame(connection, reader, FrameKind.welcome, isValidProof("refuse"));
     const welcome = new ByteReader(reader.body);
     const given = welcome.bytes();
     const body = welcome.rest();
-    const misfit = versionRejection(body);
-    if (misfit !== undefined) await refuse(connection, { refuse: misfit });
+    const versionError = versionRejection(body);
+    if (versionError !== undefined) await sendRejection(connection, { reject: versionError });
     const other: Hello = {
       ...decodeHello(body),
       claim,
-      isProved: isRight("welcome")(given, body),
-      ...rotating && sessionOf(rotating, { generation, transcript: said }),
+      isAuthenticated: isValidProof("welcome")(given, body),
+      ...rotating && sessionOf(rotating, { generation, transcript }),
     };
     const session = begin(connection, reader, options, {
-      key: other.isProved ? key : null,
+      key: other.isAuthenticated ? key : null,
       isCaller: true,
       hasPacketMac: hasPacketMac && other.hasPacketMac,
-      said: [...said, body],
+      transcript: [...transcript, body],
     });
     const admission = options.admit(other, "outgoing");
-    if ("refuse" in admission) await refuse(session.connection, admission, { hello: other });
+    if ("reject" in admission) await sendRejection(session.connection, admission, { hello: other });
     return { hello: other, ...session };
   });
 }
@@ -365,48 +365,48 @@ export function acceptHandshake(
     const self = options.self();
     await readFrame(connection, reader, FrameKind.hello);
     const body = reader.body.slice();
-    const misfit = versionRejection(body);
-    if (misfit !== undefined) await refuse(connection, { refuse: misfit });
+    const versionError = versionRejection(body);
+    if (versionError !== undefined) await sendRejection(connection, { reject: versionError });
     const claimed = decodeHello(body);
     const { rotating } = keys, hasSecret = claimed.claim.kind === ClaimKind.secret;
     const offered = hasSecret && rotating ? rotating.rotation : NO_PROOF;
     const challenge = new ByteWriter().uuid(random.uuid()).raw(offered).copy();
     await writeHandshake(connection, FrameKind.challenge, challenge);
     await readFrame(connection, reader, FrameKind.proof);
-    const said = [body, challenge];
+    const transcript = [body, challenge];
     const proof = reader.body.slice(0, PROOF_BYTES);
     if (hasSecret) rotating?.learn(reader.body.slice(PROOF_BYTES));
     const generation = rotating?.generation ?? 0;
-    const fits = (key: Uint8Array) => isSameProof(proof, prove(key, "connect", said));
+    const fits = (key: Uint8Array) => isSameProof(proof, prove(key, "connect", transcript));
     const current = (await keys.accepted(claimed.claim)).find(fits);
-    // A removed node believes a refusal only if it is signed with the secret that it has.
+    // Also try retired keys: a removed node trusts a rejection only if it is signed with the secret that it has.
     const key = current ?? (hasSecret ? rotating?.retiredKeys().find(fits) : undefined);
     const hello: Hello = {
       ...claimed,
-      isProved: key !== undefined,
+      isAuthenticated: key !== undefined,
       ...rotating &&
-        sessionOf(rotating, { generation: key === current ? generation : -1, transcript: said }),
+        sessionOf(rotating, { generation: key === current ? generation : -1, transcript }),
     };
-    const admission = isForOther(hello, self) ?? options.admit(hello, "incoming");
-    if ("refuse" in admission) await refuse(connection, admission, { hello, key, said });
+    const admission = rejectIfMisdirected(hello, self) ?? options.admit(hello, "incoming");
+    if ("reject" in admission) await sendRejection(connection, admission, { hello, key, transcript });
     const { claim, nodeId, purpose } = hello;
     const hasPacketMac = !!network.packetMac;
     const opening = { purpose, nonce: NO_NONCE, forNode: nodeId, claim, hasPacketMac };
-    const answer = encodeHello(self, opening);
-    const respondToProof = key === undefined ? NO_PROOF : prove(key, "welcome", [...said, answer]);
-    const welcome = new ByteWriter().bytes(respondToProof).raw(answer).copy();
+    const acceptorHello = encodeHello(self, opening);
+    const welcomeProof = key === undefined ? NO_PROOF : prove(key, "welcome", [...transcript, acceptorHello]);
+    const welcome = new ByteWriter().bytes(welcomeProof).raw(acceptorHello).copy();
     await writeHandshake(connection, FrameKind.welcome, welcome);
     const session = begin(connection, reader, options, {
       key: key ?? null,
       isCaller: false,
       hasPacketMac: hasPacketMac && hello.hasPacketMac,
-      said: [...said, answer],
+      transcript: [...transcript, acceptorHello],
     });
     return { hello, ...session };
   });
 }
 
-/** The secret may have been replaced during the handshake, too. */
+/** Compares with the current generation, because the secret may have been rotated during the handshake. */
 function sessionOf(
   { generation }: RotatingSecret,
   session: SecretSession,
@@ -415,51 +415,51 @@ function sessionOf(
 }
 
 /**
- * ⛔ A stranger at the address of a node that is down could pass on what it gets to another node, and talk to that one in
- * the caller's name. So the caller signs whom it calls.
+ * ⛔ An attacker at the address of a node that is down could relay the handshake to another node, and impersonate the
+ * initiator there. The initiator therefore signs the id of its target.
  */
-function isForOther({ forNode }: Hello, { nodeId }: NodeIdentity): { refuse: string } | null {
+function rejectIfMisdirected({ forNode }: Hello, { nodeId }: NodeIdentity): { reject: string } | null {
   if (forNode === 0 || forNode === nodeId) return null;
-  return { refuse: `node ${forNode} was looked for here, but node ${nodeId} is there` };
+  return { reject: `expected node ${forNode} at this address, but found node ${nodeId}` };
 }
 
-/** @throws {HandshakeRejectedError} always, after the other side has been told. */
-async function refuse(
+/** Sends a rejection to the peer. @throws {HandshakeRejectedError} always. */
+async function sendRejection(
   connection: Connection,
-  { code = RejectionCode.notNow, refuse: reason }: { refuse: string; code?: RejectionCode },
-  { hello, key, said = [] }: {
+  { code = RejectionCode.notNow, reject: reason }: { reject: string; code?: RejectionCode },
+  { hello, key, transcript = [] }: {
     hello?: Hello;
     key?: Uint8Array | undefined;
-    said?: readonly Uint8Array[];
+    transcript?: readonly Uint8Array[];
   } = {},
 ): Promise<never> {
   const body = encodeRejection({ reason, code });
-  const proof = key === undefined ? NO_PROOF : prove(key, "refuse", [...said, body]);
+  const proof = key === undefined ? NO_PROOF : prove(key, "refuse", [...transcript, body]);
   await writeHandshake(connection, FrameKind.refused, concatBytes([body, proof]));
   const who = hello === undefined ? "a node" : `node ${hello.nodeId}`;
-  throw new HandshakeRejectedError(`Refused ${who} at ${connection.remote}: ${reason}`, null);
+  throw new HandshakeRejectedError(`Rejected ${who} at ${connection.remote}: ${reason}`, null);
 }
 
 /**
- * ⛔ Who answers at the address of a node that is down could pass on the whole handshake to the node's new address. So what
- * comes after it is authenticated with keys that only the two nodes know.
+ * ⛔ An attacker at the old address of a node could relay the entire handshake to the node's new address. All later
+ * traffic is therefore authenticated with keys that only the two nodes have.
  */
 function begin(
   connection: Connection,
   reader: FrameReader,
   { maxBodyBytes = MAX_BODY_BYTES, network }: HandshakeOptions,
-  { hasPacketMac, isCaller, key, said }: {
+  { hasPacketMac, isCaller, key, transcript }: {
     key: Uint8Array | null;
     isCaller: boolean;
-    /** Whether both sides have it. */
+    /** Whether both sides support the fast MAC. */
     hasPacketMac: boolean;
-    said: readonly Uint8Array[];
+    transcript: readonly Uint8Array[];
   },
 ): Pick<HandshakeResult, "connection" | "reader"> {
   const limits = { bufferBytes: READ_BUFFER_BYTES, maxBodyBytes };
   if (key === null || network.isEncrypted) return { connection, reader: reader.upgraded(limits) };
   const packetMac = hasPacketMac ? network.packetMac! : null;
-  const [caller, callee] = [prove(key, "caller", said), prove(key, "callee", said)];
+  const [caller, callee] = [prove(key, "caller", transcript), prove(key, "callee", transcript)];
   const authenticated = new AuthenticatedConnection(connection, {
     packetMac,
     sendKey: isCaller ? caller : callee,
@@ -475,7 +475,7 @@ async function withDeadline(
   work: (reader: FrameReader) => Promise<HandshakeResult>,
 ): Promise<HandshakeResult> {
   let isLate = false;
-  // Closing the connection ends a pending read or write.
+  // Closing the connection cancels a pending read or write.
   const timer = options.clock.after(options.timeoutMs, () => {
     isLate = true;
     connection.close();
@@ -490,19 +490,19 @@ async function withDeadline(
     connection.close();
     if (!isLate) throw error;
     throw new MalformedError(
-      `${connection.remote} did not finish the handshake within ${options.timeoutMs} ms.`,
+      `The handshake with ${connection.remote} timed out after ${options.timeoutMs} ms.`,
     );
   } finally {
     timer.cancel();
   }
 }
 
-/** Reads the next frame, which must be of this kind. `isRight`: see {@link decodeRejection}. */
+/** Reads the next frame, which must be of this kind. For `isValidProof`, see {@link decodeRejection}. */
 async function readFrame(
   connection: Connection,
   reader: FrameReader,
   kind: FrameKind,
-  isRight?: Parameters<typeof decodeRejection>[1],
+  isValidProof?: Parameters<typeof decodeRejection>[1],
 ): Promise<void> {
   while (!hasFrame(connection, reader)) {
     const count = await connection.read(reader.space());
@@ -513,11 +513,11 @@ async function readFrame(
   }
   if (reader.kind === kind) return;
   if (reader.kind !== FrameKind.refused) {
-    throw new MalformedError(`A frame of kind ${reader.kind} is not part of a handshake.`);
+    throw new MalformedError(`Unexpected frame kind ${reader.kind} during the handshake.`);
   }
-  const refusal = decodeRejection(reader.body, isRight);
-  const text = `${connection.remote} refused this node: ${refusal.reason}`;
-  throw new HandshakeRejectedError(text, refusal);
+  const rejection = decodeRejection(reader.body, isValidProof);
+  const text = `${connection.remote} rejected this node: ${rejection.reason}`;
+  throw new HandshakeRejectedError(text, rejection);
 }
 
 function hasFrame(connection: Connection, reader: FrameReader): boolean {
@@ -525,8 +525,8 @@ function hasFrame(connection: Connection, reader: FrameReader): boolean {
     return reader.next();
   } catch (error) {
     throw new MalformedError(
-      `${connection.remote} does not speak as nodes do to each other: is it a client's port, or a ` +
-        `client? ${(error as Error).message}`,
+      `${connection.remote} does not use the inter-node protocol (is it a client or a client ` +
+        `port?). ${(error as Error).message}`,
     );
   }
 }

@@ -50,9 +50,9 @@ const opening: Opening = {
   claim: { kind: ClaimKind.token, endS: 2 ** 33 },
 };
 
-/** What a `hello` with these fields says. */
+/** The decoded `hello` for these fields. */
 function decoded({ nonce: _, ...said }: Opening, self = identity): Hello {
-  return { ...self, ...said, isProved: false, version: PROTOCOL_VERSION };
+  return { ...self, ...said, isAuthenticated: false, version: PROTOCOL_VERSION };
 }
 
 Deno.test("decodeHello() returns what encodeHello() has encoded", () => {
@@ -67,7 +67,7 @@ Deno.test("decodeHello() ignores fields of later versions", () => {
   assert.deepEqual(decodeHello(longer), decoded(opening));
 });
 
-Deno.test("decodeHello() throws only MalformedError, for any bytes and any damage", () => {
+Deno.test("decodeHello() throws only MalformedError for random or corrupt bytes", () => {
   const good = encodeHello(identity, opening);
   const damaged = fc.array(fc.tuple(fc.nat(good.length - 1), fc.nat(255))).map((edits) => {
     const bytes = good.slice();
@@ -86,7 +86,7 @@ Deno.test("decodeHello() throws only MalformedError, for any bytes and any damag
   }));
 });
 
-Deno.test("versionRejection() accepts neighbouring versions, and says what to upgrade", () => {
+Deno.test("versionRejection() accepts adjacent versions, and advises an upgrade otherwise", () => {
   const rejectionOf = (version: number) => {
     const body = encodeHello(identity, opening);
     new DataView(body.buffer).setUint16(4, version, true);
@@ -94,23 +94,23 @@ Deno.test("versionRejection() accepts neighbouring versions, and says what to up
   };
   for (const more of [0, 1, -1]) assert.equal(rejectionOf(PROTOCOL_VERSION + more), undefined);
   for (const more of [2, -2]) {
-    assert.match(rejectionOf(PROTOCOL_VERSION + more)!, /version \d+; .* Upgrade the older one/);
+    assert.match(rejectionOf(PROTOCOL_VERSION + more)!, /versions \d+ and \d+: .* Upgrade the older node/);
   }
 });
 
-Deno.test("encodeRejection() keeps any reason within a handshake frame", () => {
+Deno.test("encodeRejection() truncates the reason to fit in a handshake frame", () => {
   fc.assert(fc.property(fc.string({ unit: "grapheme", maxLength: 5000 }), (reason) => {
     const body = encodeRejection({ reason, code: RejectionCode.removed });
     assert.ok(body.length <= MAX_HANDSHAKE_BODY_BYTES - 32);
     assert.equal(decodeRejection(body).code, RejectionCode.removed);
   }));
   const refusal = { reason: "full", code: RejectionCode.otherCluster };
-  assert.deepEqual(decodeRejection(encodeRejection(refusal)), { ...refusal, isProved: false });
+  assert.deepEqual(decodeRejection(encodeRejection(refusal)), { ...refusal, isAuthenticated: false });
 });
 
 const timeoutMs = 1000;
 
-/** What both sides of a test have. */
+/** The options that both sides of a test share. */
 function sharedOf({ clock, random }: SimTestWorld) {
   const admit = (): Admission => ({ ok: true });
   return { clock, random, timeoutMs, network: {}, keys: keysOf("ours"), admit };
@@ -127,7 +127,7 @@ async function connectPair(world: SimTestWorld): Promise<[Connection, Connection
   return [client, server!];
 }
 
-Deno.test("acceptHandshake() refuses a version that is too different, and says why", async () => {
+Deno.test("acceptHandshake() rejects an incompatible version with a reason", async () => {
   const world = makeSimWorld();
   const { identity, close } = await startNode(world, 3);
   const [client, server] = await connectPair(world);
@@ -143,12 +143,12 @@ Deno.test("acceptHandshake() refuses a version that is too different, and says w
     reader.filled(got);
   }
   assert.equal(reader.kind, FrameKind.refused);
-  const version = new RegExp(`protocol version ${PROTOCOL_VERSION + 2}`);
+  const version = new RegExp(`protocol versions ${PROTOCOL_VERSION + 2}`);
   assert.match(decodeRejection(reader.body).reason, version);
   close();
 });
 
-Deno.test("initiateHandshake() can refuse the other side, and both sides get the reason", async () => {
+Deno.test("initiateHandshake() can reject the peer, and both sides get the reason", async () => {
   const world = makeSimWorld();
   const { identity, close } = await startNode(world, 3);
   const [client, server] = await connectPair(world);
@@ -156,7 +156,7 @@ Deno.test("initiateHandshake() can refuse the other side, and both sides get the
   const accepting = acceptHandshake(server, shared);
   const beginning = initiateHandshake(client, {
     ...shared,
-    admit: (_hello, side) => side === "outgoing" ? { refuse: "wrong cluster" } : { ok: true },
+    admit: (_hello, side) => side === "outgoing" ? { reject: "wrong cluster" } : { ok: true },
     purpose: "stream",
     forNode: 3,
   });
@@ -172,13 +172,13 @@ Deno.test("initiateHandshake() can refuse the other side, and both sides get the
   close();
 });
 
-Deno.test("initiateHandshake() fails when the other side never replies", async () => {
+Deno.test("initiateHandshake() times out if the peer never responds", async () => {
   const world = makeSimWorld();
   const { identity, close } = await startNode(world, 3);
   const [client] = await connectPair(world);
   const shared = { ...sharedOf(world), self: () => identity };
   const beginning = initiateHandshake(client, { ...shared, purpose: "visit", forNode: 0 });
-  await assert.rejects(world.settle(beginning), /did not finish the handshake within 1000 ms/);
+  await assert.rejects(world.settle(beginning), /handshake with .* timed out after 1000 ms/);
   close();
 });
 
@@ -190,11 +190,11 @@ Deno.test("initiateHandshake() suggests that the address may be a client port", 
   const beginning = initiateHandshake(client, { ...shared, purpose: "visit", forNode: 0 });
   const refusal = new TextEncoder().encode("ERR unknown command");
   await server.write(Uint8Array.of(refusal.length, 0, 0, 0, ...refusal));
-  await assert.rejects(world.settle(beginning), /does not speak as nodes do.*a client's port/);
+  await assert.rejects(world.settle(beginning), /does not use the inter-node protocol.*a client port/);
   close();
 });
 
-/** A handshake of node 1 with node 3, both as they see each other. */
+/** Runs a handshake from node 1 to node 3, and returns each side's view of the other. */
 async function meet(
   keys: { caller: NodeKeys; other: NodeKeys },
   { admission = { ok: true }, forNode = 3 }: { admission?: Admission; forNode?: number } = {},
@@ -225,38 +225,38 @@ async function meet(
 
 const [ours, theirs] = [keysOf("ours"), keysOf("theirs")];
 
-Deno.test("A handshake proves to both sides that the other one has the key, or to none", async () => {
+Deno.test("A handshake authenticates either both sides or neither", async () => {
   const both = await meet({ caller: ours, other: ours });
-  assert.deepEqual([both.incoming?.isProved, both.outgoing?.isProved], [true, true]);
+  assert.deepEqual([both.incoming?.isAuthenticated, both.outgoing?.isAuthenticated], [true, true]);
   for (const keys of [{ caller: theirs, other: ours }, { caller: NO_KEYS, other: ours }]) {
     const { incoming, outgoing } = await meet(keys);
-    assert.deepEqual([incoming?.isProved, outgoing?.isProved], [false, false]);
+    assert.deepEqual([incoming?.isAuthenticated, outgoing?.isAuthenticated], [false, false]);
   }
   const impostor = await meet({ caller: ours, other: NO_KEYS });
-  assert.equal(impostor.outgoing?.isProved, false);
+  assert.equal(impostor.outgoing?.isAuthenticated, false);
 });
 
-Deno.test("A refusal is proved only by a node that has the caller's key", async () => {
-  const admission = { refuse: "removed", code: RejectionCode.removed };
+Deno.test("A rejection is authenticated only if the rejecting node has the initiator's key", async () => {
+  const admission = { reject: "removed", code: RejectionCode.removed };
   const refusalFor = async (caller: NodeKeys, other: NodeKeys) =>
     (await meet({ caller, other }, { admission })).refusal;
-  const { refuse: reason, code } = admission;
-  assert.deepEqual(await refusalFor(ours, ours), { reason, code, isProved: true });
+  const { reject: reason, code } = admission;
+  assert.deepEqual(await refusalFor(ours, ours), { reason, code, isAuthenticated: true });
   for (const [caller, other] of [[ours, theirs], [ours, NO_KEYS], [NO_KEYS, ours]] as const) {
-    assert.deepEqual(await refusalFor(caller, other), { reason, code, isProved: false });
+    assert.deepEqual(await refusalFor(caller, other), { reason, code, isAuthenticated: false });
   }
 });
 
-Deno.test("acceptHandshake() refuses a call that was meant for another node", async () => {
+Deno.test("acceptHandshake() rejects a connection that was intended for another node", async () => {
   const { incoming, refusal } = await meet({ caller: ours, other: ours }, { forNode: 5 });
   assert.equal(incoming, undefined, "nothing follows from it");
-  assert.match(refusal!.reason, /^node 5 was looked for here, but node 3 is there$/);
+  assert.match(refusal!.reason, /^expected node 5 at this address, but found node 3$/);
 });
 
-Deno.test("acceptHandshake() takes no proof that it has heard on another connection", async () => {
+Deno.test("acceptHandshake() rejects a proof that is replayed from another connection", async () => {
   const world = makeSimWorld();
   const heard: Uint8Array[] = [];
-  /** Records what the caller sends, or sends what was recorded. */
+  /** Records the initiator's frames, or replays the recording. */
   const through = (client: Connection, replay: boolean): Connection => ({
     remote: client.remote,
     read: (into) => client.read(into),
@@ -270,7 +270,7 @@ Deno.test("acceptHandshake() takes no proof that it has heard on another connect
   for (const replay of [false, true]) {
     const [client, server] = await connectPair(world);
     const admit = (hello: Hello, side: "incoming" | "outgoing"): Admission => {
-      if (side === "incoming") proved.push(hello.isProved);
+      if (side === "incoming") proved.push(hello.isAuthenticated);
       return { ok: true };
     };
     const shared = { ...sharedOf(world), self: () => identity, admit };
@@ -282,10 +282,10 @@ Deno.test("acceptHandshake() takes no proof that it has heard on another connect
   assert.deepEqual(proved, [true, false]);
 });
 
-// 1. Node 3 has moved. A stranger answers at its old address, which node 1 still calls.
-// 2. He passes on the whole handshake to the new one.
-// 3. Then he speaks for node 1.
-Deno.test("After a handshake, nobody in between can speak for one of the nodes", async () => {
+// 1. Node 3 has changed its address. An attacker listens at the old one, which node 1 still uses.
+// 2. The attacker relays the entire handshake to the new address.
+// 3. The attacker then impersonates node 1.
+Deno.test("A man in the middle cannot impersonate a node after the handshake", async () => {
   const world = makeSimWorld();
   const [client, stranger] = await connectPair(world);
   const [onward, server] = await connectPair(world);
@@ -305,12 +305,12 @@ Deno.test("After a handshake, nobody in between can speak for one of the nodes",
       }
     })(),
   ]));
-  assert.equal(session.hello.isProved, true);
+  assert.equal(session.hello.isAuthenticated, true);
   const lie = encodeFrame({ kind: FrameKind.oneway, method: 1, callId: 0 }, new Uint8Array(30));
-  // The first length that is read counts what is behind it, too.
+  // The first length that is read also covers the bytes that follow it.
   for (let i = 0; i < 2; i++) await onward.write(lie);
   await assert.rejects(
     world.settle(session.connection.read(session.reader.space())),
-    /Somebody between this node and/,
+    /was modified in transit/,
   );
 });

@@ -1,7 +1,7 @@
 /**
- * Calls between nodes over any {@link Network}: handshakes, frames, one connection per peer with reconnects, time
- * limits and bounds, and which nodes are alive. Each part declares its own RPCs with
- * `service.ts`, and `dispatcher.ts` passes requests to them. Uses `world/` and `common/`.
+ * RPC between nodes over any {@link Network}: handshakes, framing, one connection per peer with reconnects, timeouts,
+ * backpressure and liveness tracking. Each component declares its RPCs with `service.ts`, and `dispatcher.ts` routes
+ * requests to them. Depends on `world/` and `common/`.
  *
  * @module
  */
@@ -17,7 +17,7 @@ export {
   NO_CLUSTER,
   type NodeIdentity,
   PROTOCOL_VERSION,
-  type Refusal,
+  type Rejection,
   RejectionCode,
 } from "./handshake.ts";
 export { ClaimKind, type NodeKeys, type ProvableClaim, type RotatingSecret } from "./proof.ts";

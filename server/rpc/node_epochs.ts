@@ -1,47 +1,47 @@
 /**
- * The node epochs of a data directory, and how other nodes find out that an older copy of it was restored. Pure.
+ * Node epochs, which let other nodes detect a rolled-back data directory. All functions are pure.
  *
- * Each start of a node is a node epoch. Metadata has the last one that was registered. The epoch's UUID contains the
- * number of the start, and in the handshake a node sends the epochs that its directory remembers. If the directory is
- * an older copy, the registered epoch came after the copy was made. Then its number is too high, or, when the copy has
- * been started as often, the directory doesn't remember it.
+ * Each start of a node has a new node epoch, and metadata stores the last registered one. The epoch's UUID contains a
+ * sequence number. In the handshake, a node sends the epochs recorded in its data directory. If the directory was
+ * rolled back, the registered epoch is newer than the directory's contents. Its number is then too high or, if the
+ * rolled-back copy has been started equally often, the directory does not contain that epoch.
  *
  * | hex digits of a node epoch's UUID | |
  * | ----- | ----- |
- * | 8 | number of the start, from 1 on |
+ * | 8 | sequence number, starting at 1 |
  * | 4 | random |
- * | 1 | 8 (RFC 9562: custom UUID); 4: random, the epoch has no number |
- * | 19 | random, but for the variant |
+ * | 1 | UUID version: 8 (custom, RFC 9562), or 4 (random) for an epoch without a number |
+ * | 19 | random, except for the variant bits |
  *
  * @module
  */
 
 import { preserveDirectoryAdvice } from "../../storage/mod.ts";
 
-/** The earlier node epochs that a data directory remembers, in `node.json` and in the handshake. */
+/** The earlier node epochs of a data directory, as stored in `node.json` and sent in the handshake. */
 export interface PastNodeEpochs {
-  /** The last one that the node has seen in metadata; `null`: none yet. */
+  /** The last epoch that the node has observed in metadata, or `null` if there is none yet. */
   confirmed: string | null;
-  /** Later ones. Each of them may have been registered. */
+  /** Later epochs, each of which may have been registered. */
   pending: string[];
 }
 
-/** For a new directory, or one from a program without node epochs. */
+/** The initial value for a data directory without recorded epochs. */
 export const NO_PAST_NODE_EPOCHS: PastNodeEpochs = { confirmed: null, pending: [] };
 /**
- * Pending epochs at most, so that they fit into a handshake. ⛔ An epoch that may have been registered is never
- * forgotten: instead, a further start gets no number.
+ * Maximum number of pending epochs, so that they fit in a handshake. ⛔ An epoch that may have been registered is never
+ * dropped. Instead, further starts get an epoch without a number.
  */
 export const PENDING_NODE_EPOCHS_MAX = 40;
 
 const VERSION_AT = 14;
 
-/** The number of the start; `null` if the epoch has none. */
+/** Returns the epoch's sequence number, or `null` if it has none. */
 export function nodeEpochNumber(nodeEpoch: string): number | null {
   return nodeEpoch[VERSION_AT] === "8" ? Number.parseInt(nodeEpoch.slice(0, 8), 16) : null;
 }
 
-/** Makes the next node epoch. `uuid`: a random one. */
+/** Creates the next node epoch from a random `uuid`. */
 export function nextNodeEpoch(former: PastNodeEpochs, uuid: string): string {
   const known = [...former.pending, ...former.confirmed === null ? [] : [former.confirmed]];
   const number = Math.max(0, ...known.map((nodeEpoch) => nodeEpochNumber(nodeEpoch) ?? 0)) + 1;
@@ -49,15 +49,15 @@ export function nextNodeEpoch(former: PastNodeEpochs, uuid: string): string {
   return `${digits}${uuid.slice(8, VERSION_AT)}8${uuid.slice(VERSION_AT + 1)}`;
 }
 
-/** Adds an epoch that other nodes are about to learn of; `null` if too many are pending. */
+/** Adds an epoch before it is sent to other nodes. Returns `null` if too many are pending. */
 export function withPending(former: PastNodeEpochs, nodeEpoch: string): PastNodeEpochs | null {
   if (former.pending.length >= PENDING_NODE_EPOCHS_MAX) return null;
   return { ...former, pending: [...former.pending, nodeEpoch] };
 }
 
 /**
- * Returns what to remember after `nodeEpoch` was seen in metadata. It is a pending one, or a later one without a
- * number. Earlier epochs are recognized by their numbers from then on.
+ * Returns the epochs to persist after `nodeEpoch` has appeared in metadata. `nodeEpoch` is either pending or a later
+ * epoch without a number. From then on, earlier epochs are recognized by their numbers.
  */
 export function withConfirmed(
   { confirmed, pending }: PastNodeEpochs,
@@ -70,8 +70,8 @@ export function withConfirmed(
 }
 
 /**
- * Whether a node has an older copy of its directory. `registered` is its epoch in metadata. The calling node's metadata
- * may be behind, and have an epoch from before those that the directory remembers.
+ * Whether a node's data directory was rolled back. `registered` is the node's epoch in the local metadata. That
+ * metadata may be stale, so the epoch may predate those recorded in the directory.
  */
 export function isRolledBackCopy(
   registered: string,
@@ -85,8 +85,8 @@ export function isRolledBackCopy(
   return confirmed === null || number >= (nodeEpochNumber(confirmed) ?? 0);
 }
 
-/** The error text for both sides. `seen`: what the cluster has seen of the directory, and the copy lacks. */
-export function rolledBackText(id: number, seen = "a later start of it"): string {
-  return `the data directory of node ${id} is an older copy: the cluster has seen ${seen}. ` +
+/** Returns the error message for both sides. `seen` is the event that the cluster observed and the directory lacks. */
+export function rolledBackText(id: number, seen = "a later start of this node"): string {
+  return `the data directory of node ${id} was rolled back: the cluster has seen ${seen}. ` +
     preserveDirectoryAdvice(id);
 }

@@ -12,7 +12,7 @@ import {
 
 const uuid = (n: number) => `abcdef00-0000-4000-8000-${`${n}`.padStart(12, "0")}`;
 let drawn = 0;
-/** Starts a directory. The cluster registers the new epoch, or not. */
+/** Simulates a start from a data directory. The cluster may or may not register the new epoch. */
 function start(
   former: PastNodeEpochs,
   isRegistered = true,
@@ -73,7 +73,7 @@ Deno.test("isRolledBackCopy() distinguishes two copies that were started equally
   assert.equal(isRolledBackCopy(copy.nodeEpoch, comes(copy.former)), false);
 });
 
-Deno.test("isRolledBackCopy() accepts a node when metadata or its directory is behind", () => {
+Deno.test("isRolledBackCopy() accepts a node whose metadata or data directory is stale", () => {
   const first = start(NO_PAST_NODE_EPOCHS);
   const second = start(first.former);
   const unheard = start(second.former, false);
@@ -86,7 +86,7 @@ Deno.test("isRolledBackCopy() accepts a node when metadata or its directory is b
   }
 });
 
-Deno.test("withPending() never forgets an epoch that may have been registered", () => {
+Deno.test("withPending() never drops an epoch that may have been registered", () => {
   let former = start(NO_PAST_NODE_EPOCHS).former;
   const epochs: string[] = [];
   for (let n = 0; n < PENDING_NODE_EPOCHS_MAX; n++) {

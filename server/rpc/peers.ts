@@ -1,5 +1,5 @@
 /**
- * The other nodes as one node sees them: their addresses, a connection to each, and when each was last heard.
+ * A node's view of its peers: their addresses, an outgoing connection to each, and the time of the last contact.
  *
  * @module
  */
@@ -26,96 +26,93 @@ import {
   HandshakeRejectedError,
   type Hello,
   initiateHandshake,
-  type Refusal,
+  type Rejection,
 } from "./handshake.ts";
 import { PortProbe } from "./port_probe.ts";
 import { type CallOptions, DEAD_AFTER_MS, RpcConnection } from "./rpc_connection.ts";
 
-/** Time limit for connecting, and for the handshake, milliseconds each. */
+/** Timeout for connecting, and separately for the handshake, in milliseconds. */
 const CONNECT_TIMEOUT_MS = 2000;
-/** Between two attempts to connect. */
+/** Backoff between connection attempts. */
 const CONNECT_BACKOFF = new Backoff({ minMs: 100, maxMs: 2000 });
-/** Attempts without a pause after a connection has ended. A process that is being killed mostly accepts once more. */
+/** Number of attempts without backoff after a disconnect. A process that is being killed often still accepts one. */
 const QUICK_ATTEMPTS = 5;
-/** Only after a connection that has lasted so long, milliseconds: a peer may close each one at once. */
+/** Minimum connection lifetime (ms) that allows those attempts, since a peer may close every connection at once. */
 const STEADY_MS = 250;
-/** After more failed attempts in a row, the peer's messages don't cause the next one at once. */
+/** After more consecutive failures than this, a message from the peer no longer triggers an immediate attempt. */
 const FAILURES_MANY = 5;
 /**
- * The backoff for a peer on this machine. An attempt costs next to nothing there, and a node with
- * an empty disk waits only a short time for a call before it creates a cluster of its own
- * (`BOOTSTRAP_WAIT_LOOPBACK_MS`).
+ * Backoff for a peer on the same host. Attempts are cheap there, and a node with an empty disk waits only briefly for a
+ * connection before it bootstraps a new cluster (`BOOTSTRAP_WAIT_LOOPBACK_MS`).
  */
 const LOOPBACK_BACKOFF = new Backoff({ minMs: 100, maxMs: 200 });
 /**
- * After so long an unreachable peer is logged as a warning, milliseconds. Nodes that join or restart are reachable
- * before that.
+ * Time after which an unreachable peer is logged as a warning, in milliseconds. A join or a restart takes less.
  */
 const WARN_AFTER_MS = 10_000;
-/** Calls that may wait for a connection. For the bound of their bytes see `outgoingBytesMax`. */
+/** Maximum number of calls that wait for a connection. `outgoingBytesMax` limits their size. */
 const MAX_WAITING_CALLS = 1024;
 
-/** What a node's {@link Peers} need. */
+/** Options of {@link Peers}. */
 export interface PeersOptions extends Omit<HandshakeOptions, "timeoutMs"> {
   network: Network;
   logger: Logger;
-  /** Called when a peer, or another program at its address, refuses this node. */
-  onRefused?: (nodeId: number, refusal: Refusal) => void;
-  /** Called when there is the sign for a peer ({@link Peers.portClosedOf}), perhaps several times. */
+  /** Called when a peer, or another process at its address, rejects this node. */
+  onRejected?: (nodeId: number, rejection: Rejection) => void;
+  /** Called, possibly repeatedly, when a peer's port is found closed. See {@link Peers.portClosedOf}. */
   onPeerPortClosed?: (nodeId: number) => void;
 }
 
 interface LinkOptions extends PeersOptions {
-  /** Called when something has come from a peer. */
+  /** Called when any data arrives from a peer. */
   onContact: (nodeId: number) => void;
-  /** Called when nothing listens at a peer's port. */
+  /** Called when a connection to a peer is refused. */
   onPortClosed: (nodeId: number) => void;
   lastContactMs: (nodeId: number) => number;
-  /** Called with a peer's wall clock, milliseconds since 1970. */
+  /** Called with a peer's wall clock, as Unix time in milliseconds. */
   onWallClock: (nodeId: number, wallMs: number) => void;
 }
 
 /**
- * Keeps one outgoing connection to each known node. The errors of calls (`common/call_errors.ts`) say whether the call
- * may have had an effect.
+ * Maintains one outgoing connection to each known node, and sends all RPCs. The class of an error
+ * (`common/call_errors.ts`) specifies whether the RPC may have taken effect.
  */
 export class Peers {
   readonly #options: LinkOptions;
   readonly #links = new Map<number, PeerLink>();
   readonly #lastContactMs = new Map<number, number>();
-  /** The same, but only for the connections that other nodes have made to call this one. */
+  /** Time of the last contact on each peer's incoming connection only. */
   readonly #lastCalledMs = new Map<number, number>();
   /**
-   * For each node, what its wall clock showed when this node's monotonic clock was 0. So changes of this node's own
-   * wall clock don't matter.
+   * Offset of each peer's wall clock from the local monotonic clock. Changes of the local wall clock do not affect it.
    */
   readonly #wallStartsMs = new Map<number, number>();
-  /** Nodes whose connection to this one is open. */
+  /** Peers that have an open incoming connection to this node. */
   readonly #callers = new Set<number>();
-  readonly #visits = new Set<{ close(): void }>();
+  readonly #oneShotConnections = new Set<{ close(): void }>();
   #isClosed = false;
 
   constructor(options: PeersOptions) {
     this.#options = {
       ...options,
       onContact: (nodeId) => this.#recordContact(nodeId),
-      onPortClosed: (nodeId) => this.#maybeSign(nodeId),
+      onPortClosed: (nodeId) => this.#maybeReportPortClosed(nodeId),
       lastContactMs: (nodeId) => this.lastContactMs(nodeId),
       onWallClock: (nodeId, wallMs) =>
         this.#wallStartsMs.set(nodeId, wallMs - options.clock.nowMs()),
     };
   }
 
-  /** Sets a node's address. Connects at once, and reconnects if the address has changed. */
+  /** Sets a node's address. Connects immediately, or reconnects if the address has changed. */
   setAddress(nodeId: number, address: Address): void {
     if (this.#isClosed) return;
     const known = this.#links.get(nodeId);
     if (known && formatAddress(known.address) === formatAddress(address)) return;
-    known?.close(`Node ${nodeId} has moved to ${formatAddress(address)}.`);
+    known?.close(`The address of node ${nodeId} changed to ${formatAddress(address)}.`);
     this.#links.set(nodeId, new PeerLink({ nodeId, address }, this.#options));
   }
 
-  /** Forgets a node that was removed. */
+  /** Closes the connection to a removed node and drops its state. */
   remove(nodeId: number): void {
     this.#links.get(nodeId)?.close(`Node ${nodeId} was removed.`);
     this.#links.delete(nodeId);
@@ -133,7 +130,7 @@ export class Peers {
     return this.#links.get(nodeId)?.address;
   }
 
-  /** The addresses of this node and of the nodes that it is connected to. */
+  /** Returns the addresses of this node and of its connected peers. */
   knownAddresses(): { nodeId: number; address: Address }[] {
     const { nodeId, raftAddress } = this.#options.self();
     const connected = [...this.#links.values()].filter((link) => link.isConnected);
@@ -150,25 +147,25 @@ export class Peers {
   }
 
   /**
-   * Resolves when the node is connected, or its address has changed, or it was removed. Resolves at once for an unknown
-   * node.
+   * Resolves when the node is connected, changes its address or is removed. Resolves immediately for an unknown node.
    */
   connected(nodeId: number): Promise<void> {
     return this.#links.get(nodeId)?.connected ?? Promise.resolve();
   }
 
-  /** Whether this node is connected to the node in this node epoch. */
+  /** Whether there is a connection to the node in the given node epoch. */
   isConnectedTo(nodeId: number, nodeEpoch: string): boolean {
     return this.isConnected(nodeId) && this.helloOf(nodeId)?.nodeEpoch === nodeEpoch;
   }
 
   /**
-   * Calls a node and resolves with the reply, which belongs to the caller. `body` is copied before this returns. Calls
-   * to one node are sent in order. While a connection is being established, a call waits for it, within its time limit;
-   * otherwise it fails at once.
+   * Calls a node and resolves with the response body, which the caller owns. `body` is copied before this returns.
+   * Calls to one node are sent in order. If there is no connection, a call waits for an attempt that is in progress,
+   * up to its timeout. During a backoff, it fails immediately.
    *
-   * @throws as rejections: {PeerUnavailableError | OverloadedError | CallTooLongError} not sent; {CallTimeoutError |
-   * ConnectionLostError} outcome unknown; {RemoteError} refused there.
+   * @throws {PeerUnavailableError | OverloadedError | CallTooLargeError} the request was not sent
+   * @throws {CallTimeoutError | ConnectionLostError} the outcome is unknown
+   * @throws {RemoteError} the remote node rejected the request. All errors are promise rejections.
    */
   call(
     nodeId: number,
@@ -178,17 +175,17 @@ export class Peers {
   ): Promise<Uint8Array> {
     const link = this.#links.get(nodeId);
     if (link) return link.call(method, body, options);
-    return Promise.reject(new PeerUnavailableError(`The address of node ${nodeId} is not known.`));
+    return Promise.reject(new PeerUnavailableError(`The address of node ${nodeId} is unknown.`));
   }
 
-  /** Sends a one-way message; false if it was dropped, since there is no connection or too much is queued. */
+  /** Sends a one-way message. Returns false if it was dropped because there is no connection or the queue is full. */
   send(nodeId: number, method: number, body: Uint8Array): boolean {
     return this.#links.get(nodeId)?.send(method, body) ?? false;
   }
 
   /**
-   * Calls the node at an address, over a separate connection: for joining, before ids are known. Fails like `call`, or
-   * with {HandshakeRejectedError} if either side refuses the other.
+   * Calls the node at an address over a one-shot connection. Used for joining, before node ids are known. Fails like
+   * `call`, or with {HandshakeRejectedError} if either side rejects the other.
    */
   async callAddress(
     address: Address,
@@ -205,7 +202,7 @@ export class Peers {
     }).catch((error) => {
       throw new PeerUnavailableError(error.message, { cause: error });
     });
-    this.#visits.add(connection);
+    this.#oneShotConnections.add(connection);
     try {
       const session = await initiateHandshake(connection, {
         ...this.#options,
@@ -222,18 +219,18 @@ export class Peers {
       try {
         return await rpc.call(method, ownBody, { timeoutMs: timeLeft() });
       } finally {
-        rpc.close("The visit is over.");
+        rpc.close("The one-shot RPC has completed.");
       }
     } finally {
-      this.#visits.delete(connection);
+      this.#oneShotConnections.delete(connection);
       connection.close();
     }
   }
 
   /**
-   * Call when something came from a node on a connection that it has made. The address that the node gives counts more
-   * than the one in metadata, which may be older. Otherwise, when several nodes have moved, each change of metadata
-   * would restore old addresses of nodes that can't announce their new ones yet, and they never could.
+   * Records data from a node on its incoming connection. The address from the node's handshake takes precedence over
+   * the one in metadata, which may be stale. Otherwise, after several nodes change their addresses, every metadata
+   * update would restore the old ones, and those nodes could never register their new addresses.
    */
   onContact(nodeId: number, address?: Address): void {
     this.#recordContact(nodeId);
@@ -247,18 +244,19 @@ export class Peers {
     this.#links.get(nodeId)!.wake();
   }
 
-  /** Call when the connection that a node has made to this one has ended. */
+  /** Records that a node's incoming connection has closed. */
   onCallerDisconnected(nodeId: number): void {
     this.#callers.delete(nodeId);
-    this.#maybeSign(nodeId);
+    this.#maybeReportPortClosed(nodeId);
   }
 
   /**
-   * The sign that a node's process has ended: its machine has closed its connections, and refuses a new one. Returns the
-   * node epoch of that process; `null`: there is no sign. It proves nothing (spec/DECISIONS.md, 52).
+   * Returns a node's epoch if its port is closed, or `null`. The port is closed if the host has closed the node's
+   * connections and refuses new ones. This suggests that the process has exited, but does not prove it.
    *
-   * ⛔ A refusal counts only if this process was connected to the node, the attempt began after the last byte from there,
-   * and the node's own connection has ended, too. A load balancer may refuse new connections to a node that works on.
+   * ⛔ A refused connection counts only if this process was previously connected to the node, the attempt started after
+   * the last contact, and the node's incoming connection has closed too. A load balancer may refuse new connections to
+   * a healthy node.
    */
   portClosedOf(nodeId: number): string | null {
     const link = this.#links.get(nodeId);
@@ -266,63 +264,63 @@ export class Peers {
     return link.refusedMs > this.lastContactMs(nodeId) ? link.hello.nodeEpoch : null;
   }
 
-  /** Asks the node's machine whether its process exists. `null`: its address isn't known. */
+  /** Starts a probe that checks whether the node's process exists. Returns `null` if its address is unknown. */
   probe(nodeId: number, lifeMs: number): PortProbe | null {
     const address = this.addressOf(nodeId);
     return address === undefined ? null : new PortProbe(address, { ...this.#options, lifeMs });
   }
 
   /**
-   * When something last came from the node, on either side's connection, by this node's clock; −Infinity for never.
-   * Idle connections ping every 250 ms, so a healthy node was heard within that time.
+   * Returns the local time of the last contact with the node on either connection, or −Infinity. Idle connections send
+   * a ping every 250 ms, so the last contact with a healthy node is at most that old.
    */
   lastContactMs(nodeId: number): number {
     return this.#lastContactMs.get(nodeId) ?? -Infinity;
   }
 
   /**
-   * Since when this node has no connection to the other one, by this node's clock. Infinity if it has one, or if the
-   * address is not known. The other one may still be heard, if it can connect and this one can't.
+   * Returns the local time since which there has been no outgoing connection to the node. Returns Infinity if there is
+   * one, or if the address is unknown. The node may still have an incoming connection to this one.
    */
   disconnectedSinceMs(nodeId: number): number {
     return this.#links.get(nodeId)?.disconnectedSinceMs ?? Infinity;
   }
 
   /**
-   * When something last came on the connection that the node makes to call this one, by this node's clock; −Infinity for
-   * never. It may still be heard on this node's own connection.
+   * Returns the local time of the last contact on the node's incoming connection, or −Infinity. There may have been
+   * later contact on the outgoing connection.
    */
   lastCalledMs(nodeId: number): number {
     return this.#lastCalledMs.get(nodeId) ?? -Infinity;
   }
 
-  /** Whether the node was heard within the last `withinMs`. */
+  /** Whether there was contact with the node within the last `withinMs`. */
   hadContact(nodeId: number, withinMs: number = DEAD_AFTER_MS): boolean {
     return this.#options.clock.nowMs() - this.lastContactMs(nodeId) < withinMs;
   }
 
-  /** The present times of other nodes' wall clocks, as far as known, milliseconds since 1970. */
+  /** Returns the estimated current wall-clock times of the peers, as Unix time in milliseconds. */
   wallsMs(): number[] {
     const nowMs = this.#options.clock.nowMs();
     return [...this.#wallStartsMs.values()].map((startMs) => startMs + nowMs);
   }
 
-  /** Ends the connections whose `hello` matches. They are made again. */
+  /** Closes the connections whose `hello` matches. They reconnect automatically. */
   disconnect(matches: (hello: Hello) => boolean, reason: string): void {
     for (const link of this.#links.values()) {
       if (link.hello && matches(link.hello)) link.disconnect(reason);
     }
   }
 
-  /** Closes all connections. Waiting calls are rejected. */
+  /** Closes all connections, and rejects pending calls. */
   close(): void {
     this.#isClosed = true;
     for (const link of this.#links.values()) link.close("This node is stopping.");
-    for (const visit of this.#visits) visit.close();
+    for (const visit of this.#oneShotConnections) visit.close();
     this.#links.clear();
   }
 
-  #maybeSign(nodeId: number): void {
+  #maybeReportPortClosed(nodeId: number): void {
     if (this.portClosedOf(nodeId) !== null) this.#options.onPeerPortClosed?.(nodeId);
   }
 
@@ -332,36 +330,37 @@ export class Peers {
 }
 
 /**
- * The connection to one other node. Connects at once, and again whenever there is no connection, with growing pauses,
- * until closed. When a connection ends, it finds out without a pause whether the peer still listens. During an attempt, calls wait for it, in order. During a pause they fail at once.
+ * The outgoing connection to one peer. It connects immediately, and reconnects with exponential backoff until it is
+ * closed. After a disconnect, it retries without backoff to detect a closed port. Calls wait in order during a
+ * connection attempt, and fail immediately during a backoff.
  */
 class PeerLink {
   readonly nodeId: number;
   readonly address: Address;
   /** The peer's `hello` from the last handshake. */
   hello: Hello | undefined;
-  /** When the last attempt began at which nothing listened. */
+  /** Start time of the last attempt that failed with "connection refused". */
   refusedMs = -Infinity;
   readonly #options: LinkOptions;
   readonly #logger: Logger;
   readonly #stop = new AbortController();
   #connection: RpcConnection | null = null;
-  /** Resolves with the present or next connection. */
+  /** Resolves once there is a connection. */
   #connected = Promise.withResolvers<void>();
-  /** Resolves when the present attempt has ended; `null` if there is none. */
+  /** Resolves when the current connection attempt ends. `null` if there is none. */
   #attempt: PromiseWithResolvers<void> | null = null;
   #failures = 0;
-  /** Ends the present pause; `null` if there is none. */
-  #endPause: AbortController | null = null;
-  #lastError = "no attempt has been made";
+  /** Cancels the current backoff. `null` if there is none. */
+  #cancelBackoff: AbortController | null = null;
+  #lastError = "no connection attempt yet";
   /**
-   * What calls get during a pause. One error for all of them until the next attempt: thousands of requests may wait for
-   * this node, and the stack of each error costs more than all else.
+   * The error that all calls share until the next attempt. Thousands of requests may wait for this peer, and capturing
+   * a stack trace for each would dominate their cost.
    */
-  #refusal: PeerUnavailableError | null = null;
-  /** Since when there is no connection, by the clock. */
+  #rejection: PeerUnavailableError | null = null;
+  /** The time at which the connection was lost. */
   #missingSinceMs: number;
-  /** The last log line about it. The same line is not repeated. */
+  /** The last logged failure, used to suppress duplicates. */
   #lastLogged = "";
   #waitingCalls = 0;
   #waitingBytes = 0;
@@ -382,7 +381,7 @@ class PeerLink {
     return this.#connection !== null;
   }
 
-  /** Since when there is no connection, by the clock; Infinity if there is one. */
+  /** The time at which the connection was lost, or Infinity while connected. */
   get disconnectedSinceMs(): number {
     return this.#connection === null ? this.#missingSinceMs : Infinity;
   }
@@ -394,22 +393,22 @@ class PeerLink {
 
   /** See `RpcConnection.call`. */
   call(method: number, body: Uint8Array, options: CallOptions): Promise<Uint8Array> {
-    // Calls stay in order: those that have waited for the connection go first.
+    // Preserve the order: calls that have waited for the connection go first.
     if (this.#waitingCalls > 0 || this.#attempt) {
       return this.#callLater(method, body.slice(), options);
     }
     if (this.#connection) return this.#connection.call(method, body, options);
-    return Promise.reject(this.#refusal ??= this.#unavailable());
+    return Promise.reject(this.#rejection ??= this.#unavailable());
   }
 
-  /** See `RpcConnection.send`; false also while there is no connection. */
+  /** Like `RpcConnection.send`, but also returns false while there is no connection. */
   send(method: number, body: Uint8Array): boolean {
     return this.#connection?.send(method, body) ?? false;
   }
 
-  /** Ends a pause: the peer has connected to this node, so an attempt may succeed now. */
+  /** Cancels the backoff. The peer has contacted this node, so an attempt may now succeed. */
   wake(): void {
-    this.#endPause?.abort();
+    this.#cancelBackoff?.abort();
   }
 
   disconnect(reason: string): void {
@@ -421,7 +420,7 @@ class PeerLink {
     this.#lastError = reason;
     this.#connection?.close(reason);
     this.#connected.resolve();
-    this.#refusal = null;
+    this.#rejection = null;
     this.#endAttempt();
   }
 
@@ -429,27 +428,27 @@ class PeerLink {
     const { clock } = this.#options;
     for (let quickLeft = 0; !this.#isStopped;) {
       this.#attempt = Promise.withResolvers();
-      this.#refusal = null;
+      this.#rejection = null;
       const beganMs = clock.nowMs();
       try {
         await this.#connect();
         if (clock.nowMs() - beganMs >= STEADY_MS) quickLeft = 1 + QUICK_ATTEMPTS;
       } catch (error) {
         this.#onFailed(error);
-        if (this.#isAnswer(error, beganMs)) quickLeft = 0;
+        if (this.#isConclusive(error, beganMs)) quickLeft = 0;
       }
       if (quickLeft > 0) quickLeft--;
       else if (!this.#isStopped) await this.#pause();
     }
   }
 
-  /** Whether a failed attempt has shown how the peer is, so that the next one can wait. Reports a closed port. */
-  #isAnswer(error: unknown, beganMs: number): boolean {
+  /** Whether a failed attempt is conclusive, so that the next one can back off. Also reports a closed port. */
+  #isConclusive(error: unknown, beganMs: number): boolean {
     const code = error instanceof NetworkError ? error.code : null;
     if (code !== "Refused") return code === "Timeout" || error instanceof HandshakeRejectedError;
     this.refusedMs = beganMs;
     if (!this.#isStopped) this.#options.onPortClosed(this.nodeId);
-    // The last bytes of a process may be read after the attempt began.
+    // The last bytes from an exited process may be read after the attempt started.
     return this.#options.lastContactMs(this.nodeId) < beganMs;
   }
 
@@ -457,7 +456,7 @@ class PeerLink {
     return this.#stop.signal.aborted;
   }
 
-  /** Resolves when the connection has ended. */
+  /** Connects, and resolves when the connection has closed. */
   async #connect(): Promise<void> {
     const timeoutMs = CONNECT_TIMEOUT_MS;
     const connection = await this.#options.network.connect(this.address, { timeoutMs });
@@ -509,29 +508,29 @@ class PeerLink {
     this.#lastError = errorMessage(error);
     this.#endAttempt();
     if (this.#isStopped) return;
-    const refusal = error instanceof HandshakeRejectedError ? error.byOther : null;
-    if (refusal !== null) this.#options.onRefused?.(this.nodeId, refusal);
+    const rejection = error instanceof HandshakeRejectedError ? error.byOther : null;
+    if (rejection !== null) this.#options.onRejected?.(this.nodeId, rejection);
     if (this.#isStopped) return;
     const missingMs = this.#options.clock.nowMs() - this.#missingSinceMs;
     const level = missingMs < WARN_AFTER_MS ? "info" : "warn";
     const line = `${level} ${this.#lastError}`;
     if (line === this.#lastLogged) return;
     this.#lastLogged = line;
-    this.#logger.log(level, "can't reach peer, will try again", { reason: this.#lastError });
+    this.#logger.log(level, "failed to connect to peer; retrying", { reason: this.#lastError });
   }
 
   async #pause(): Promise<void> {
     const { clock, random } = this.#options;
     const backoff = isLoopback(this.address.host) ? LOOPBACK_BACKOFF : CONNECT_BACKOFF;
-    // A connection that has ended is no failure, and gets half of the first delay.
-    const pauseMs = backoff.delayMs(this.#failures, random);
-    this.#endPause = new AbortController();
-    const signal = AbortSignal.any([this.#endPause.signal, this.#stop.signal]);
-    // `wake` is called for everything that the peer sends. After some failures it may not end this part.
-    const firstMs = this.#failures > FAILURES_MANY ? Math.min(pauseMs, backoff.minMs / 2) : 0;
+    // A closed connection does not count as a failure, and is followed by half of the initial backoff.
+    const backoffMs = backoff.delayMs(this.#failures, random);
+    this.#cancelBackoff = new AbortController();
+    const signal = AbortSignal.any([this.#cancelBackoff.signal, this.#stop.signal]);
+    // Every message from the peer calls `wake`. After repeated failures, the first part of the backoff ignores it.
+    const firstMs = this.#failures > FAILURES_MANY ? Math.min(backoffMs, backoff.minMs / 2) : 0;
     if (firstMs > 0) await sleep(clock, firstMs, this.#stop.signal).catch(() => {});
-    await sleep(clock, pauseMs - firstMs, signal).catch(() => {});
-    this.#endPause = null;
+    await sleep(clock, backoffMs - firstMs, signal).catch(() => {});
+    this.#cancelBackoff = null;
   }
 
   async #callLater(
@@ -540,13 +539,14 @@ class PeerLink {
     { memory, timeoutMs }: CallOptions,
   ): Promise<Uint8Array> {
     const { clock, maxBodyBytes = MAX_BODY_BYTES } = this.#options;
-    // Once there is a connection, they are about to be sent. Thousands of streams begin in this moment.
+    // The limit applies only while connecting. Once connected, the calls are about to be sent, and thousands of
+    // replication streams start at that time.
     const isFull = this.#waitingCalls >= MAX_WAITING_CALLS ||
       this.#waitingBytes + body.length > outgoingBytesMax(maxBodyBytes);
     if (isFull && this.#attempt !== null) {
       throw new OverloadedError(
-        `${this.#waitingCalls} calls wait for a connection to node ${this.nodeId} already: ` +
-          `try again later.`,
+        `Too many calls (${this.#waitingCalls}) are waiting for a connection to node ${this.nodeId}: ` +
+          `retry later.`,
       );
     }
     const deadlineMs = clock.nowMs() + timeoutMs;
@@ -557,7 +557,7 @@ class PeerLink {
     this.#waitingCalls--;
     this.#waitingBytes -= body.length;
     if (!isInTime) throw this.#unavailable(`no connection within ${timeoutMs} ms`);
-    if (this.#connection === null) throw this.#refusal ??= this.#unavailable();
+    if (this.#connection === null) throw this.#rejection ??= this.#unavailable();
     return await this.#connection.call(method, body, {
       memory,
       timeoutMs: deadlineMs - clock.nowMs(),
@@ -566,7 +566,7 @@ class PeerLink {
 
   #unavailable(reason = this.#lastError): PeerUnavailableError {
     return new PeerUnavailableError(
-      `Node ${this.nodeId} at ${formatAddress(this.address)} can't be reached: ${reason}`,
+      `Node ${this.nodeId} at ${formatAddress(this.address)} is unreachable: ${reason}`,
     );
   }
 }

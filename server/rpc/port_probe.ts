@@ -1,34 +1,34 @@
 /**
- * Asks the machine of a silent node whether its process still exists. The system accepts connections for a process that
- * stands still (SIGSTOP, swapping, a long garbage collection), and closes them when it ends.
+ * Checks whether the process of an unresponsive node still exists. The kernel accepts connections for a paused process
+ * (SIGSTOP, swapping, a long GC pause), and closes them when the process exits.
  *
  * @module
  */
 
 import type { Address, Clock, Connection, Network, Timer } from "../../world/mod.ts";
 
-/** How long a machine may take to accept, milliseconds. */
+/** Timeout for the host to accept the connection, in milliseconds. */
 export const ACCEPT_MS = 100;
-/** If a timer is later than this, this process has stood still itself, and may not have seen the answer; milliseconds. */
+/** If the timer is later than this (ms), the local process was paused and may have missed the result. */
 const LATE_MS = 20;
-/** Then it waits again, so many times. */
+/** Maximum number of waits when the timer is late. */
 const WAITS_MAX = 5;
 
-/** One connection, on which nothing is sent. */
+/** Holds one idle TCP connection to the node. */
 export class PortProbe {
-  /** `absent`: the connection was refused, has ended, or is not accepted in time. It may still become `open`. */
+  /** `absent` if the connection was refused, closed or not accepted in time. In the last case it may become `open`. */
   state: "asked" | "open" | "absent" = "asked";
   readonly #clock: Clock;
   #timer: Timer | null = null;
   #connection: Connection | null = null;
   #isClosed = false;
 
-  /** @param parts `lifeMs`: it closes itself after so long. */
+  /** @param parts `lifeMs` is the time after which the probe closes itself. */
   constructor(address: Address, parts: { clock: Clock; network: Network; lifeMs: number }) {
     const { clock, lifeMs, network } = parts;
     this.#clock = clock;
     this.#awaitAccept(WAITS_MAX);
-    // ⛔ Without TLS: a process that stands still answers no handshake, and would count as gone.
+    // ⛔ Do not use TLS. A paused process cannot complete a handshake, and would appear to be down.
     network.connect(address, { timeoutMs: lifeMs, isPlain: true })
       .then((connection) => this.#hold(connection, lifeMs))
       .catch(() => {})
@@ -50,7 +50,7 @@ export class PortProbe {
     });
   }
 
-  /** Resolves when the connection has ended. A node sends nothing before it is greeted. */
+  /** Resolves when the connection closes. A node sends nothing before it receives a `hello`. */
   async #hold(connection: Connection, lifeMs: number): Promise<void> {
     this.#connection = connection;
     if (this.#isClosed) return;

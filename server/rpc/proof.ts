@@ -1,9 +1,9 @@
 /**
- * How two nodes prove to each other that they have the same key, without telling it. Whoever listens learns nothing with
- * which it could prove anything itself, and neither does the other side.
+ * Challenge-response authentication: two nodes prove that they have the same key without revealing it. Neither an
+ * eavesdropper nor the peer learns anything that it could reuse to authenticate.
  *
- * A proof is an HMAC (RFC 2104) with SHA-256 over all that was said in the handshake before it, the random numbers of both
- * sides included. So it fits one connection only.
+ * A proof is an HMAC-SHA-256 (RFC 2104) over the handshake transcript, which includes the nonces of both sides. It is
+ * therefore valid for only one connection.
  *
  * @module
  */
@@ -16,24 +16,24 @@ import {
   timingSafeEqual,
 } from "node:crypto";
 
-/** What a node says that it proves itself with. */
+/** The type of credential that a node authenticates with. */
 export const ClaimKind = {
-  /** It has nothing: it can only ask to join a cluster that is open to all. */
+  /** No credential. The node can only request to join a cluster without authentication. */
   nothing: 0,
   /** The password in `--password-file`. */
   password: 1,
-  /** The secret that the cluster gives to its members. */
+  /** The cluster secret, which every member receives. */
   secret: 2,
-  /** A token with which a new node may join (server/cluster/membership/cluster_keys.ts). */
+  /** A join token for a new node (server/cluster/membership/cluster_keys.ts). */
   token: 3,
 } as const;
 /** One of {@link ClaimKind}, or a kind of a later version. */
 export type ClaimKind = number;
 
-/** What a node claims to have, before it has proved it. */
+/** The credential that a node claims to have, before it is verified. */
 export interface Claim {
   kind: ClaimKind;
-  /** When the token ends, seconds since 1970; 0 for other claims. */
+  /** Expiry of the token, as Unix time in seconds. 0 for other credentials. */
   endS: number;
 }
 
@@ -44,35 +44,35 @@ export interface ProvableClaim extends Claim {
 
 /** The keys of a node. */
 export interface NodeKeys {
-  /** What this node proves itself with. */
+  /** Returns the credential that this node authenticates with. */
   own(): Promise<ProvableClaim>;
-  /** Returns the keys with which another node can prove its claim. None: it can't. */
+  /** Returns the keys that can authenticate a peer's claim. Empty if the claim is not accepted. */
   accepted(claim: Claim): Promise<readonly Uint8Array[]>;
-  /** Missing: the keys don't come from a secret that is rotated. */
+  /** Absent unless the keys derive from a rotating cluster secret. */
   readonly rotating?: RotatingSecret | undefined;
 }
 
-/** What a handshake needs to bring the side with the older secret up to date (server/cluster/membership/node_secret.ts). */
+/** Lets a handshake update the side that has an older cluster secret (server/cluster/membership/node_secret.ts). */
 export interface RotatingSecret {
   /** Number of rotations that this node has adopted. */
   readonly generation: number;
-  /** The last one; empty if there was none. Strangers may see it: only members can decrypt it. */
+  /** The latest rotation, or empty if there was none. It may be public, because only members can decrypt it. */
   readonly rotation: Uint8Array;
   /** Adopts a rotation if it is newer, is for this node, and comes from its cluster. Ignores all other bytes. */
   learn(rotation: Uint8Array): void;
-  /** The keys of earlier secrets. ⛔ They only authenticate a refusal. */
+  /** Returns the keys of earlier secrets. ⛔ Use them only to authenticate a rejection. */
   retiredKeys(): readonly Uint8Array[];
 }
 
-/** Which secret the other side of one connection has proved. */
+/** The generation of the cluster secret that a connection's peer has authenticated with. */
 export interface SecretSession {
-  /** It grows when the other side proves a later secret on this connection. */
+  /** Increases when the peer re-authenticates with a later secret on this connection. */
   generation: number;
   /** The first frames of the handshake. They bind such a proof to the connection. */
   readonly transcript: readonly Uint8Array[];
 }
 
-/** What a proof is for, so that none serves for anything else. */
+/** The purpose of a proof. It provides domain separation, so that a proof cannot be reused for another purpose. */
 export type ProofPurpose =
   | "callee"
   | "caller"
@@ -85,28 +85,28 @@ export type ProofPurpose =
   | "welcome";
 
 /**
- * Makes a proof. `said`: the bodies of the handshake's frames so far. For `caller` and `callee` it isn't sent, but is the key
- * for all that this side sends after the handshake (`authenticated_connection.ts`).
+ * Computes a proof over the bodies of the handshake frames so far. For `caller` and `callee`, the result is not sent.
+ * It is that side's MAC key for all traffic after the handshake (`authenticated_connection.ts`).
  */
 export function prove(
   key: Uint8Array,
   purpose: ProofPurpose,
-  said: readonly Uint8Array[],
+  transcript: readonly Uint8Array[],
 ): Uint8Array {
   const hmac = createHmac("sha256", key).update(`walrus node ${purpose}`);
-  // With their lengths, so that no byte can count for another frame.
-  for (const body of said) hmac.update(`\n${body.length}\n`).update(body);
+  // Prefix each body with its length, so that frame boundaries are unambiguous.
+  for (const body of transcript) hmac.update(`\n${body.length}\n`).update(body);
   return new Uint8Array(hmac.digest());
 }
 
-/** Compares two proofs. It takes the same time for all of one length. */
+/** Compares two proofs in constant time for a given length. */
 export function isSameProof(a: Uint8Array, b: Uint8Array): boolean {
   return a.length === b.length && timingSafeEqual(a, b);
 }
 
 /**
- * A `PacketMac` for two machines that don't both have `Network.packetMac`: the MAC of ChaCha20-Poly1305 (RFC 8439), with
- * the bytes as additional data and no text. It takes several times as long.
+ * The fallback `PacketMac`, used unless both nodes have `Network.packetMac`. It is the ChaCha20-Poly1305 tag (RFC 8439)
+ * of an empty plaintext, with the bytes as associated data. It is several times slower.
  */
 export function packetMacByCipher(
   key: Uint8Array,
@@ -115,7 +115,7 @@ export function packetMacByCipher(
   end: number,
   mac: Uint8Array,
 ): void {
-  // The cipher needs 32 bytes, and a shorter nonce.
+  // The cipher needs a 32-byte key and a 12-byte nonce.
   const longKey = new Uint8Array(32);
   for (const at of [0, 16]) longKey.set(key.subarray(0, 16), at);
   const name = "chacha20-poly1305" as CipherGCMTypes;

@@ -1,5 +1,5 @@
 /**
- * Calls over one connection after its handshake: many at the same time, with replies in any order.
+ * Multiplexes RPCs over one connection after its handshake. Responses may arrive in any order.
  *
  * @module
  */
@@ -19,7 +19,7 @@ import {
 } from "../../world/mod.ts";
 import {
   CallTimeoutError,
-  CallTooLongError,
+  CallTooLargeError,
   ConnectionLostError,
   OverloadedError,
   PeerUnavailableError,
@@ -30,46 +30,46 @@ import {
 import { shareBytes } from "../common/mod.ts";
 import { type FrameHeader, FrameKind, type FrameReader } from "./frame.ts";
 import { decodeRejection } from "./handshake.ts";
-import { FrameQueue, type LongBody, outgoingBytesMax } from "./frame_queue.ts";
+import { FrameQueue, type LargeBody, outgoingBytesMax } from "./frame_queue.ts";
 
-/** Calls that may wait for a reply on one connection. */
+/** Maximum number of outgoing calls in flight on one connection. */
 const MAX_CALLS_IN_FLIGHT = 16 * 1024;
 const CALL_IDS = 2 ** 32;
-/** Calls of one connection that may be handled at the same time. */
+/** Maximum number of incoming calls that are handled concurrently on one connection. */
 export const MAX_CALLS_HANDLED = 16 * 1024;
-/** While so many bytes of replies are queued, requests wait. */
+/** While more than this many bytes of responses are queued, incoming requests are deferred. */
 const PAUSE_READING_BYTES = 8 * 1024 * 1024;
 /**
- * If so many bytes of requests wait, nothing more is read, not even a heartbeat. So it is more than a node streams to
- * another one at a time (`STREAMED_BYTES_MAX`).
+ * Size of deferred requests at which reading stops, even for heartbeats. It therefore exceeds the replication bytes
+ * that one node has in flight to another (`STREAMED_BYTES_MAX`).
  */
 const HELD_BYTES_MAX = 32 * 1024 * 1024;
-/** What a request that waits takes besides its body, about. */
+/** Approximate memory overhead of a deferred request, in bytes. */
 const REQUEST_BYTES = 128;
-const SHORT_RESPONSE_BYTES = 4096;
-/** A side that has received or sent nothing for so long sends a ping, milliseconds. */
+const SMALL_RESPONSE_BYTES = 4096;
+/** A ping is sent after this time without receiving or without sending, in milliseconds. */
 export const IDLE_PING_MS = 250;
-/** Interval of pings on a busy connection, milliseconds. They carry the sender's wall clock. */
+/** Ping interval on a busy connection, in milliseconds. Pings carry the sender's wall clock. */
 const SEND_WALL_CLOCK_MS = 10_000;
-/** A connection without any input for so long is closed, milliseconds. */
+/** A connection is closed after this time without any input, in milliseconds. */
 export const DEAD_AFTER_MS = 2000;
 
 assert(
   DEAD_AFTER_MS >= 4 * IDLE_PING_MS,
-  "several pings fit into the time limit of a silent connection",
+  "the idle timeout spans several ping intervals",
 );
 
 const EMPTY = new Uint8Array(0);
 
 /**
- * Handles one call or one-way message. It is called in the order of arrival, without waiting for earlier calls. ⚠
- * `body` is a view of the read buffer, valid until the handler returns or first awaits: copy what is needed later. To
- * refuse, throw an {@link RpcRejection} or reject with it.
+ * Handles one request or one-way message. It is called in order of arrival, without waiting for earlier requests.
+ * ⚠ `body` is a view of the read buffer, valid until the handler returns or first awaits. Copy anything needed later.
+ * To reject the request, throw an {@link RpcRejection}.
  */
 export type Dispatch = (method: number, body: Uint8Array) => DispatchResult;
-/** A reply's body. It is copied before the next turn, unless it is a {@link LongBody}. */
-export type Reply = Uint8Array | LongBody;
-/** The reply's body; `undefined` for an empty one. */
+/** A response body. It is copied before the next event loop turn, unless it is a {@link LargeBody}. */
+export type Reply = Uint8Array | LargeBody;
+/** The response body, or `undefined` for an empty one. */
 export type DispatchResult = Promise<Reply | void> | Reply | void;
 
 interface Request {
@@ -78,30 +78,30 @@ interface Request {
   body: Uint8Array;
 }
 
-/** Returns memory for a long reply of so many bytes. The reply is at its beginning. */
+/** Allocates a buffer for a large response of the given size. The response is written to the start of the buffer. */
 export type ResponseMemory = (bytes: number) => Uint8Array;
 
-/** How to make a call. */
+/** Options of one call. */
 export interface CallOptions {
   timeoutMs: number;
-  /** Default: new memory. */
+  /** Default: a newly allocated buffer. */
   memory?: ResponseMemory | undefined;
 }
 
-/** What a connection needs, and what it reports. */
+/** Dependencies and callbacks of a connection. */
 export interface RpcConnectionOptions {
   clock: Clock;
-  /** Missing if this side only makes calls. Then a request from the other side is an error. */
+  /** Absent on the calling side, where an incoming request is a protocol error. */
   dispatch?: Dispatch;
-  /** Bytes of replies that may wait for room in the queue. Then further ones are dropped, except short ones. */
+  /** Maximum size of the responses that wait for queue capacity. Beyond it, all but small responses are dropped. */
   waitingBytesMax?: number | undefined;
-  /** Called when any bytes have arrived, or the other side takes replies that it must take before we read on. */
+  /** Called when any bytes arrive, or when the peer consumes responses while reading is paused. */
   onContact: () => void;
-  /** Called now and then with the other side's wall clock, milliseconds since 1970. */
+  /** Called periodically with the peer's wall clock, as Unix time in milliseconds. */
   onWallClock?: (wallMs: number) => void;
-  /** Called once, after all waiting calls were rejected. */
+  /** Called once, after all pending calls have been rejected. */
   onClosed: (reason: string) => void;
-  /** Called when a handler throws anything but a refusal. */
+  /** Called when a handler throws anything other than an `RpcRejection`. */
   onHandlerFailed?: (error: unknown, method: number) => void;
 }
 
@@ -116,12 +116,12 @@ export class RpcConnection {
   readonly #errorWriter = new ByteWriter();
   readonly #maxBodyBytes: number;
   #handled = 0;
-  /** Requests that wait until the other side has taken replies. */
+  /** Requests that are deferred until the peer has consumed queued responses. */
   #held: Request[] = [];
   #heldBytes = 0;
-  /** Resolves when they are handled. */
+  /** Resolves when the deferred requests have been dispatched. */
   #released: Promise<void> = Promise.resolve();
-  /** Replies that wait for room in the queue. */
+  /** Size of the responses that wait for queue capacity. */
   #waitingBytes = 0;
   #isClosed = false;
   #isReadingPaused = false;
@@ -146,7 +146,7 @@ export class RpcConnection {
       maxBytes: outgoingBytesMax(reader.maxBodyBytes),
       onBroken: (error) => this.close(errorMessage(error)),
       onWritten: () => {
-        // Nothing can be heard from a side that we don't read from. That it takes its replies shows that it is there.
+        // While reading is paused, a completed write is the only evidence that the peer is alive.
         if (!this.#isReadingPaused) return;
         this.#lastContactMs = options.clock.nowMs();
         options.onContact();
@@ -155,22 +155,23 @@ export class RpcConnection {
     this.#lastContactMs = this.#lastTickMs = options.clock.nowMs();
   }
 
-  /** Begins to read and to ping. */
+  /** Starts the read loop and the ping timer. */
   start(): void {
     this.#armPing();
     this.#readAll();
   }
 
   /**
-   * Sends a call and resolves with the reply's body, which belongs to the caller. `body` is copied before this returns.
+   * Sends a request and resolves with the response body, which the caller owns. `body` is copied before this returns.
    *
-   * @throws as rejections: {PeerUnavailableError | OverloadedError | CallTooLongError} not sent; {CallTimeoutError |
-   * ConnectionLostError} outcome unknown; {RemoteError} refused there.
+   * @throws {PeerUnavailableError | OverloadedError | CallTooLargeError} the request was not sent
+   * @throws {CallTimeoutError | ConnectionLostError} the outcome is unknown
+   * @throws {RemoteError} the remote node rejected the request. All errors are promise rejections.
    */
   call(method: number, body: Uint8Array, options: CallOptions): Promise<Uint8Array> {
     if (this.#isClosed) {
       return Promise.reject(
-        new PeerUnavailableError(`The connection with ${this.remote} is closed.`),
+        new PeerUnavailableError(`The connection to ${this.remote} is closed.`),
       );
     }
     const tooLarge = this.#tooLarge(body);
@@ -184,18 +185,18 @@ export class RpcConnection {
     }
     return Promise.reject(
       new OverloadedError(
-        `${this.#queue.queuedBytes} bytes wait for ${this.remote} already: try again later.`,
+        `The send queue for ${this.remote} is full (${this.#queue.queuedBytes} bytes): retry later.`,
       ),
     );
   }
 
-  /** Sends a one-way message; false if it was dropped, since too much is queued. */
+  /** Sends a one-way message. Returns false if it was dropped, for example because the queue is full. */
   send(method: number, body: Uint8Array): boolean {
     if (this.#isClosed || this.#tooLarge(body)) return false;
     return this.#push(FrameKind.oneway, { method, callId: 0, body });
   }
 
-  /** Closes the connection. `reason` is a sentence for logs and for waiting callers. */
+  /** Closes the connection. `reason` is a sentence for logs and for the errors of pending calls. */
   close(reason: string): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
@@ -206,10 +207,10 @@ export class RpcConnection {
     this.#options.onClosed(reason);
   }
 
-  #tooLarge(body: Uint8Array): CallTooLongError | undefined {
+  #tooLarge(body: Uint8Array): CallTooLargeError | undefined {
     if (body.length <= this.#maxBodyBytes) return undefined;
-    return new CallTooLongError(
-      `A message of ${body.length} bytes is over the limit of ${this.#maxBodyBytes}: split it.`,
+    return new CallTooLargeError(
+      `The message size of ${body.length} bytes exceeds the limit of ${this.#maxBodyBytes}.`,
     );
   }
 
@@ -220,17 +221,17 @@ export class RpcConnection {
 
   async #readAll(): Promise<void> {
     try {
-      this.#handleFrames(); // those that came together with the handshake
+      this.#handleFrames(); // frames that arrived along with the handshake
       while (!this.#isClosed) {
         const count = await this.#connection.read(this.#reader.space());
         if (this.#isClosed) return;
-        if (count === null) return this.close("The other side closed it.");
+        if (count === null) return this.close("Connection closed by peer.");
         this.#lastContactMs = this.#options.clock.nowMs();
         this.#reader.filled(count);
         this.#options.onContact();
         this.#handleFrames();
         if (this.#heldBytes > HELD_BYTES_MAX) {
-          // Only the replying side waits, so the two sides can't wait for each other.
+          // Only the responding side pauses, so the two sides cannot deadlock.
           this.#isReadingPaused = true;
           await this.#released;
           this.#isReadingPaused = false;
@@ -262,24 +263,24 @@ export class RpcConnection {
           break;
         case FrameKind.ping:
           this.#options.onWallClock?.(new ByteReader(reader.body).u64());
-          // If the queue is full, no pong is needed: other bytes are being sent.
+          // If the queue is full, the pong can be dropped, because other traffic proves liveness.
           this.#push(FrameKind.pong, { method: 0, callId: 0, body: EMPTY });
           break;
         case FrameKind.pong:
           break;
-        case FrameKind.refused: // the connecting side refused our welcome
+        case FrameKind.refused: // the initiator rejected this node's `welcome`
           return this.close(
-            `The other side refused this node: ${decodeRejection(reader.body).reason}`,
+            `The peer rejected this node: ${decodeRejection(reader.body).reason}`,
           );
         default:
-          throw new MalformedError("A handshake frame came after the handshake.");
+          throw new MalformedError("Unexpected handshake frame after the handshake.");
       }
     }
   }
 
   /**
-   * A side that doesn't read its replies may not make more calls. ⛔ But its one-way messages and pings are handled: on a
-   * slow network this node would lose its lease if it didn't hear the Raft leader while that one's clients read much.
+   * Whether to defer requests because the peer is not reading its responses. ⛔ One-way messages and pings are never
+   * deferred. Otherwise a slow network would cost this node its lease while the Raft leader's clients read heavily.
    */
   get #mustHold(): boolean {
     if (this.#options.dispatch === undefined) return false;
@@ -310,10 +311,10 @@ export class RpcConnection {
   #handleRequest({ method, callId, body }: Request): void {
     const { dispatch } = this.#options;
     if (dispatch === undefined) {
-      throw new MalformedError("A request came on a connection that only we call on.");
+      throw new MalformedError("Unexpected request on an outgoing connection.");
     }
     if (this.#handled >= MAX_CALLS_HANDLED) {
-      const message = `${this.#handled} calls are being handled already: try again later.`;
+      const message = `Too many requests in progress (${this.#handled}): retry later.`;
       return this.#respondError(callId, new RpcRejection(RpcCode.overloaded, message));
     }
     let result: DispatchResult;
@@ -339,7 +340,7 @@ export class RpcConnection {
   #handleOneway(method: number, body: Uint8Array): void {
     const { dispatch, onHandlerFailed } = this.#options;
     if (dispatch === undefined) {
-      throw new MalformedError("A message came on a connection that only we send on.");
+      throw new MalformedError("Unexpected one-way message on an outgoing connection.");
     }
     const onError = (error: unknown) => {
       if (!(error instanceof RpcRejection)) onHandlerFailed?.(error, method);
@@ -353,34 +354,34 @@ export class RpcConnection {
   }
 
   #reply(callId: number, body: Reply): void {
-    const isLong = !(body instanceof Uint8Array);
-    const bytes = isLong ? body.head.length + body.rest.length : body.length;
+    const isLarge = !(body instanceof Uint8Array);
+    const bytes = isLarge ? body.head.length + body.rest.length : body.length;
     if (this.#isClosed || bytes > this.#maxBodyBytes) {
-      if (isLong) body.release();
-      const message = `The reply has ${bytes} bytes, over the limit of ${this.#maxBodyBytes}.`;
+      if (isLarge) body.release();
+      const message = `The response size of ${bytes} bytes exceeds the limit of ${this.#maxBodyBytes}.`;
       return this.#respondError(callId, new RpcRejection(RpcCode.internal, message));
     }
     this.#sentSinceTick = true;
     const header = { kind: FrameKind.response, method: 0, callId };
-    if (!isLong) return this.#queueResponse(header, body);
-    if (this.#queue.hasCapacityFor(bytes)) return void this.#queue.pushLong(header, body);
+    if (!isLarge) return this.#queueResponse(header, body);
+    if (this.#queue.hasCapacityFor(bytes)) return void this.#queue.pushLarge(header, body);
     const copy = concatBytes([body.head, body.rest]);
     body.release();
     this.#queueResponse(header, copy);
   }
 
   /**
-   * ⛔ If there is no room, the reply waits. The other node's clients may have asked for that much. If the connection were
-   * closed instead, nobody would know what became of the other calls.
+   * ⛔ If the queue is full, the response waits, because the peer's clients may legitimately request that much. Closing
+   * the connection instead would leave the outcome of all other calls unknown.
    *
-   * ⛔ But not any number of them: on a slow network calls time out and are made again, while their replies still wait.
-   * What is too much is dropped, as if the network had lost it. An error in its place would say that nothing was done, but
-   * a `GET` has taken its messages by now.
+   * ⛔ The waiting responses are bounded, because on a slow network calls time out and are retried while their responses
+   * still wait. Excess responses are dropped, as if the network had lost them. An error response would wrongly imply
+   * that the request had no effect, although a `GET` has already consumed its messages.
    */
   #queueResponse(header: FrameHeader, body: Uint8Array): void {
     if (this.#queue.push(header, body)) return;
     const { length } = body;
-    const mayWait = length <= SHORT_RESPONSE_BYTES ||
+    const mayWait = length <= SMALL_RESPONSE_BYTES ||
       this.#waitingBytes + length <= (this.#options.waitingBytesMax ?? shareBytes("peerResponses"));
     if (mayWait) this.#queueLater(header, body.slice());
   }
@@ -398,10 +399,10 @@ export class RpcConnection {
     this.#respondError(call.callId, new RpcRejection(RpcCode.internal, errorMessage(error)));
   }
 
-  #respondError(callId: number, refusal: RpcRejection): void {
+  #respondError(callId: number, rejection: RpcRejection): void {
     if (this.#isClosed) return;
     const body = this.#errorWriter.clear()
-      .u32(refusal.code).string(refusal.message).bytes(refusal.detail).view;
+      .u32(rejection.code).string(rejection.message).bytes(rejection.detail).view;
     this.#sentSinceTick = true;
     this.#queueResponse({ kind: FrameKind.error, method: 0, callId }, body);
   }
@@ -415,18 +416,18 @@ export class RpcConnection {
 
   #maybePing(): void {
     const nowMs = this.#options.clock.nowMs();
-    // After this process was suspended, the input of that time is not read yet. So a late tick says nothing about the
-    // other side.
+    // After a local process pause, the input from that period is still unread. A late tick therefore does not
+    // indicate that the peer is down.
     const isLate = nowMs - this.#lastTickMs > 2 * IDLE_PING_MS;
     this.#lastTickMs = nowMs;
     const silentMs = nowMs - this.#lastContactMs;
     if (silentMs >= DEAD_AFTER_MS && !isLate) {
-      return this.close(`Nothing was heard for ${Math.round(silentMs)} ms.`);
+      return this.close(`No data received for ${Math.round(silentMs)} ms.`);
     }
     const isIdle = silentMs >= IDLE_PING_MS || !this.#sentSinceTick;
     this.#sentSinceTick = false;
     const isWallDue = nowMs - this.#sentWallClockMs >= SEND_WALL_CLOCK_MS;
-    // If bytes are queued, a ping would wait behind them and prove nothing more.
+    // If bytes are queued, a ping would only wait behind them and add no information.
     if (isWallDue || isIdle && this.#queue.queuedBytes === 0) {
       const wallMs = Math.max(0, Math.round(this.#options.clock.wallMs()));
       const body = new ByteWriter(8).u64(wallMs).view;
@@ -444,8 +445,8 @@ interface PendingCall {
 }
 
 /**
- * The calls that wait for their reply. Assigns call ids, and checks deadlines with one timer. It is set to the earliest
- * deadline known at that time, so it fires about once per timeout, not once per call.
+ * The calls in flight on one connection. Assigns call ids, and enforces all deadlines with one timer. The timer is set
+ * to the earliest deadline, so it fires about once per timeout period, not once per call.
  */
 class CallTable {
   readonly #clock: Clock;
@@ -460,11 +461,11 @@ class CallTable {
     this.#remote = remote;
   }
 
-  /** @throws {OverloadedError} when too many wait already. */
+  /** @throws {OverloadedError} if too many calls are in flight. */
   add({ memory, timeoutMs }: CallOptions): { callId: number; reply: Promise<Uint8Array> } {
     if (this.#pending.size >= MAX_CALLS_IN_FLIGHT) {
       throw new OverloadedError(
-        `${MAX_CALLS_IN_FLIGHT} calls to ${this.#remote} wait for a reply already: try again later.`,
+        `Too many calls in flight to ${this.#remote} (${MAX_CALLS_IN_FLIGHT}): retry later.`,
       );
     }
     const callId = this.#freeId();
@@ -482,8 +483,8 @@ class CallTable {
   }
 
   /**
-   * Memory for a long reply that has begun to arrive; `null` if nobody waits for it. If its call times out before the
-   * rest has come, nobody may use the memory again.
+   * Returns the buffer for a large response that has started to arrive, or `null` if its call is no longer pending. If
+   * the call times out before the response is complete, the buffer must not be reused.
    */
   memoryFor(callId: number, bytes: number): Uint8Array | null {
     const call = this.#pending.get(callId);
@@ -491,13 +492,13 @@ class CallTable {
   }
 
   /**
-   * A reply came. If its call is unknown, the call has timed out before. `isOwn`: the body is in memory that
-   * {@link memoryFor} has returned. Otherwise it is copied.
+   * Completes a call. Ignores an unknown call id, whose call has timed out. The body is copied, unless `isOwn`
+   * indicates that it is in a buffer from {@link memoryFor}.
    */
   resolve(callId: number, body: Uint8Array, isOwn: boolean): void {
     const call = this.#take(callId);
     if (call === undefined) return;
-    // Whoever brings memory for the reply may reuse all of its buffer.
+    // A caller that supplies response memory may reuse the entire underlying buffer, so it must not get a shared one.
     if (isOwn) call.resolve(body);
     else call.resolve(call.memory === undefined ? copyShort(body) : body.slice());
   }
@@ -507,7 +508,7 @@ class CallTable {
     if (call) call.reject(error());
   }
 
-  /** The connection is gone. */
+  /** Rejects all calls after the connection has closed. */
   rejectAll(reason: string): void {
     this.#timer?.cancel();
     const calls = [...this.#pending];
@@ -515,7 +516,7 @@ class CallTable {
     for (const [, call] of calls) {
       call.reject(
         new ConnectionLostError(
-          `The connection with ${this.#remote} ended before the reply came: ${reason}`,
+          `The connection to ${this.#remote} closed before the response arrived: ${reason}`,
         ),
       );
     }
@@ -555,7 +556,7 @@ class CallTable {
     if (earliestMs < Infinity) this.#setTimer(earliestMs);
     for (const call of expired) {
       call.reject(
-        new CallTimeoutError(`No reply from ${this.#remote} within ${call.timeoutMs} ms.`),
+        new CallTimeoutError(`No response from ${this.#remote} within ${call.timeoutMs} ms.`),
       );
     }
   }
@@ -566,6 +567,7 @@ function decodeError(body: Uint8Array): Error {
     const reader = new ByteReader(body);
     return new RemoteError(reader.u32(), reader.string(), reader.bytes().slice());
   } catch (error) {
-    return new RemoteError(RpcCode.internal, `Unreadable refusal: ${errorMessage(error)}`, EMPTY);
+    const message = `Malformed error response: ${errorMessage(error)}`;
+    return new RemoteError(RpcCode.internal, message, EMPTY);
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Accepts connections of other nodes, and passes their calls to the handler.
+ * Accepts connections from other nodes, and passes their requests to the handler.
  *
  * @module
  */
@@ -24,17 +24,17 @@ import {
 } from "./handshake.ts";
 import { type DispatchResult, RpcConnection } from "./rpc_connection.ts";
 
-/** Connections of nodes at the same time. */
+/** Maximum number of incoming inter-node connections. */
 const MAX_NODE_CONNECTIONS = 256;
-/** Of these, connections that have not finished the handshake, and visits. */
+/** Maximum number of those connections that are still in the handshake or are one-shot connections. */
 export const MAX_PENDING_CONNECTIONS = 64;
-/** Time limit for a handshake, milliseconds. */
+/** Timeout for a handshake, in milliseconds. */
 export const HANDSHAKE_TIMEOUT_MS = 5000;
-/** Different failures that are remembered, to log each one once. */
+/** Maximum number of distinct handshake failures that are tracked to log each only once. */
 export const FAILURES_LOGGED_MAX = 64;
-/** When there are more, they are forgotten at most this often, milliseconds. */
+/** Minimum interval between resets of a full set of tracked failures, in milliseconds. */
 const FORGET_FAILURES_MS = 60_000;
-/** That there are too many connections is logged at most this often, milliseconds: in a flood, one often ends. */
+/** Minimum interval between warnings about the connection limit (ms). A flood would otherwise repeat the warning. */
 const FULL_LOG_MS = 60_000;
 
 /** The sender of a message. */
@@ -44,58 +44,58 @@ export interface Caller extends Hello {
 }
 
 /**
- * Handles a call or one-way message, in the order of arrival on its connection. ⚠ `body` is valid until the handler
- * returns or first awaits: copy what is needed later. To refuse a call, throw `RpcRejection`.
+ * Handles a request or one-way message, in order of arrival on its connection. ⚠ `body` is valid until the handler
+ * returns or first awaits. Copy anything needed later. To reject a request, throw `RpcRejection`.
  */
 export type RpcHandler = (from: Caller, method: number, body: Uint8Array) => DispatchResult;
 
-/** Slows down password guessing (server/common/login_throttle.ts). */
+/** Throttles brute-force attempts (server/common/login_throttle.ts). */
 export interface LoginThrottleGuard {
   /** The server awaits this before it reads from the connection. */
   delay(connection: Connection): Promise<void>;
-  /** Called after a wrong password. */
-  note(connection: Connection): void;
+  /** Called after a failed login. */
+  recordFailure(connection: Connection): void;
 }
 
-/** What an {@link RpcServer} needs. */
+/** Options of {@link RpcServer}. */
 export interface RpcServerOptions extends Omit<HandshakeOptions, "timeoutMs"> {
   network: Network;
   logger: Logger;
-  /** Where to listen; port 0 lets the system choose. */
+  /** The listen address. Port 0 selects an ephemeral port. */
   address: Address;
   handler: RpcHandler;
   /** See `RpcConnectionOptions`. */
   waitingBytesMax?: number;
-  wrongPasswords: LoginThrottleGuard;
-  /** Called when something came from a node, with the address that it gives: see `Peers.onContact`. */
+  loginThrottle: LoginThrottleGuard;
+  /** Called when data arrives from a node, with its advertised address. See `Peers.onContact`. */
   onContact: (nodeId: number, address?: Address) => void;
-  /** Called when a node's stream has ended, and no newer one replaces it. */
+  /** Called when a node's persistent connection closes and no newer one has replaced it. */
   onCallerDisconnected?: (nodeId: number) => void;
-  /** Called when a handler throws anything but a refusal. The node decides whether it can continue. */
+  /** Called when a handler throws anything other than an `RpcRejection`. The node decides whether to continue. */
   onHandlerFailed?: (error: unknown, method: number) => void;
 }
 
-/** Listens, performs handshakes, and passes calls to the handler. */
+/** Owns the inter-node listener and all incoming connections. */
 export class RpcServer {
   readonly address: Address;
   readonly #options: RpcServerOptions;
   readonly #listener: Listener;
   /**
-   * ⛔ Those that may be closed for another one. Visits are among them: whoever may ask to join, could otherwise keep all
-   * nodes out.
+   * ⛔ Connections that may be evicted for a new one. One-shot connections are included, because otherwise any host
+   * that may request to join could lock out all nodes.
    */
   readonly #pending = new PendingConnections(MAX_PENDING_CONNECTIONS);
   readonly #open = new Map<RpcConnection, Hello>();
-  /** The stream of each node. A newer one replaces it, so that messages stay in order. */
+  /** The persistent connection of each node. A newer one replaces it, so that messages stay in order. */
   readonly #streams = new Map<number, { nodeEpoch: string; rpc: RpcConnection }>();
-  /** Reasons of failed handshakes since the last one of a node's stream. Each is logged once. */
+  /** Handshake failures since the last successful persistent connection. Each reason is logged once. */
   readonly #failuresLogged = new Set<string>();
-  /** They aren't forgotten again before this time. */
+  /** The earliest time at which a full `#failuresLogged` may be cleared again. */
   #keepFailuresMs = 0;
   #isClosed = false;
   readonly #fullLog = new LogLimiter({ intervalMs: FULL_LOG_MS });
 
-  /** @throws {NetworkError} when it can't listen. */
+  /** @throws {NetworkError} if the address cannot be bound. */
   static async listen(options: RpcServerOptions): Promise<RpcServer> {
     return new RpcServer(options, await options.network.listen(options.address));
   }
@@ -111,17 +111,17 @@ export class RpcServer {
     });
   }
 
-  /** Connections that have finished the handshake. */
+  /** Number of connections that have completed the handshake. */
   get connections(): number {
     return this.#open.size;
   }
 
-  /** Whether the node has an open stream to this one, in this node epoch. */
+  /** Whether the node has a persistent incoming connection in the given node epoch. */
   hasStreamOf(nodeId: number, nodeEpoch: string): boolean {
     return this.#streams.get(nodeId)?.nodeEpoch === nodeEpoch;
   }
 
-  /** Stops listening and ends all connections. */
+  /** Stops listening and closes all connections. */
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
@@ -130,21 +130,21 @@ export class RpcServer {
     for (const rpc of [...this.#open.keys()]) rpc.close("This node is stopping.");
   }
 
-  /** Ends the connections whose `hello` matches. */
+  /** Closes the connections whose `hello` matches. */
   disconnect(matches: (hello: Hello) => boolean, reason: string): void {
     for (const [rpc, hello] of [...this.#open]) if (matches(hello)) rpc.close(reason);
   }
 
   /**
-   * Returns whether there is room for a connection. If there are too many, it closes one that isn't a node's stream: a node
-   * would connect again.
+   * Returns whether a new connection can be accepted. At the limit, evicts a pending connection. If that was a real
+   * node's connection, the node reconnects.
    */
   #hasCapacity(connection: Connection): boolean {
     const isFull = this.#pending.isFull ||
       this.#pending.count + this.#streams.size >= MAX_NODE_CONNECTIONS;
     const { clock, logger } = this.#options;
     if (isFull && this.#fullLog.admit(clock.nowMs())) {
-      logger.log("warn", "too many node connections: closing some", {
+      logger.log("warn", "too many inter-node connections; closing pending ones", {
         remote: connection.remote,
         open: this.#open.size,
         pending: this.#pending.count,
@@ -154,15 +154,15 @@ export class RpcServer {
   }
 
   async #serve(connection: Connection): Promise<void> {
-    const { admit, wrongPasswords } = this.#options;
+    const { admit, loginThrottle } = this.#options;
     this.#pending.add(connection);
     try {
-      await wrongPasswords.delay(connection);
+      await loginThrottle.delay(connection);
       const session = await acceptHandshake(connection, {
         ...this.#options,
         admit: (hello, side) => {
           const admission = admit(hello, side);
-          if ("refuse" in admission && admission.isWrongPassword) wrongPasswords.note(connection);
+          if ("reject" in admission && admission.isFailedLogin) loginThrottle.recordFailure(connection);
           return admission;
         },
         timeoutMs: HANDSHAKE_TIMEOUT_MS,
@@ -177,11 +177,11 @@ export class RpcServer {
   }
 
   #logFailure(remote: string, error: Error): void {
-    // Each attempt has another port.
+    // Remove the remote address, because each attempt uses a different port.
     const reason = error.message.replaceAll(remote, "");
     if (this.#failuresLogged.has(reason)) return;
     if (this.#failuresLogged.size >= FAILURES_LOGGED_MAX) {
-      // ⛔ A stranger can fail in as many ways as there are numbers, and would fill the disk with lines.
+      // ⛔ An attacker can produce any number of distinct failures, and would fill the disk with log lines.
       const nowMs = this.#options.clock.nowMs();
       if (nowMs < this.#keepFailuresMs) return;
       this.#keepFailuresMs = nowMs + FORGET_FAILURES_MS;
@@ -189,10 +189,10 @@ export class RpcServer {
     }
     this.#failuresLogged.add(reason);
     const isRefused = error instanceof HandshakeRejectedError;
-    // While a node joins, the cluster's nodes know that before it does, and connect too early. That is no failure to look at.
+    // During a join, members learn of the new node before it does and connect too early. That is expected.
     const isTooEarly = isRefused && this.#options.self().clusterId === NO_CLUSTER;
     const level = isTooEarly ? "debug" : isRefused ? "warn" : "info";
-    this.#options.logger.log(level, "a connection to the node port failed its handshake", {
+    this.#options.logger.log(level, "inter-node handshake failed", {
       remote,
       reason: error.message,
     });
@@ -203,8 +203,8 @@ export class RpcServer {
     const caller: Caller = { ...hello, remote: connection.remote };
     const isStream = hello.purpose === "stream";
     const onContact = () => {
-      // ⛔ A visitor of no cluster may have a member's id, and an empty disk in place of the member's. If it counted as
-      // the member, that one would seem alive, and nobody would replace it.
+      // ⛔ A node without a cluster may have a member's id after losing that member's disk. If it counted as contact,
+      // the member would appear alive and would never be replaced.
       if (hello.clusterId === NO_CLUSTER) return;
       this.#options.onContact(hello.nodeId, isStream ? hello.raftAddress : undefined);
     };
@@ -220,7 +220,7 @@ export class RpcServer {
           this.#streams.delete(hello.nodeId);
           if (!this.#isClosed) this.#options.onCallerDisconnected?.(hello.nodeId);
         }
-        logger.log("debug", "A node's connection ended", {
+        logger.log("debug", "incoming peer connection closed", {
           peer: hello.nodeId,
           remote: caller.remote,
           reason,
@@ -231,18 +231,19 @@ export class RpcServer {
     if (isStream) {
       const older = this.#streams.get(hello.nodeId);
       this.#streams.set(hello.nodeId, { nodeEpoch: hello.nodeEpoch, rpc });
-      older?.rpc.close(`Node ${hello.nodeId} made a newer connection.`);
-      // ⛔ Not for visits: a stranger, who may visit an open cluster, could fail in between, and fill the disk with lines.
+      older?.rpc.close(`Node ${hello.nodeId} opened a newer connection.`);
+      // ⛔ Not for one-shot connections. Any host can open those to a cluster without authentication, and could
+      // alternate them with failures to fill the disk with log lines.
       this.#failuresLogged.clear();
     }
     this.#open.set(rpc, hello);
-    logger.log("debug", "A node connected", { peer: hello.nodeId, remote: caller.remote });
+    logger.log("debug", "accepted peer connection", { peer: hello.nodeId, remote: caller.remote });
     onContact();
     rpc.start();
   }
 
   #onHandlerFailed(error: unknown, call: { caller: Caller; method: number }): void {
-    this.#options.logger.log("error", "a handler failed", {
+    this.#options.logger.log("error", "RPC handler failed", {
       peer: call.caller.nodeId,
       method: call.method,
       error: error instanceof Error ? error.stack ?? error.message : String(error),

@@ -20,7 +20,7 @@ function loggerTo(lines: string[]): Logger {
   };
 }
 
-Deno.test("RpcServer.hasStreamOf() is false at once after a process is killed, and later after its machine dies", async () => {
+Deno.test("RpcServer.hasStreamOf() turns false immediately after a process crash, and later after a host crash", async () => {
   const world = makeSimWorld();
   const { simClock, simNetwork } = world;
   const first = await startNode(world, 1);
@@ -43,14 +43,14 @@ Deno.test("RpcServer.hasStreamOf() is false at once after a process is killed, a
   first.close();
 });
 
-Deno.test("RpcServer accepts a node after its machine's crash, once the old connection has timed out", async () => {
+Deno.test("RpcServer accepts a node after a host crash, once the old connection has timed out", async () => {
   const world = makeSimWorld();
   const { simClock, simNetwork } = world;
   let registered = "";
   const first: TestNode = await startNode(world, 1, {
     admit: ({ nodeId, nodeEpoch }) =>
       nodeEpoch !== registered && first.server.hasStreamOf(nodeId, registered)
-        ? { refuse: "runs already", code: RejectionCode.alreadyRunning }
+        ? { reject: "runs already", code: RejectionCode.alreadyRunning }
         : { ok: true },
   });
   const start = async () => {
@@ -73,23 +73,23 @@ Deno.test("RpcServer accepts a node after its machine's crash, once the old conn
   first.close();
 });
 
-Deno.test("RpcServer logs repeated refusals of a node once", async () => {
+Deno.test("RpcServer logs repeated rejections of a node once", async () => {
   const world = makeSimWorld();
   const lines: string[] = [];
   const logger = loggerTo(lines);
   let refused = 0;
-  const admit = () => ({ refuse: `not you ${refused++ < 10 ? "yet" : "ever"}` });
+  const admit = () => ({ reject: `not you ${refused++ < 10 ? "yet" : "ever"}` });
   const first = await startNode(world, 1, { admit, logger });
   const second = await startNode(world, 2);
   second.peers.setAddress(1, first.server.address);
   await world.until(() => refused >= 20);
-  const failed = "a connection to the node port failed its handshake";
+  const failed = "inter-node handshake failed";
   assert.deepEqual(lines, [failed, failed]);
   second.close();
   first.close();
 });
 
-Deno.test("RpcServer logs a limited number of failed handshakes, however different they are", async () => {
+Deno.test("RpcServer logs a bounded number of distinct handshake failures", async () => {
   const world = makeSimWorld();
   let lines = 0;
   const logger: Logger = { ...silentLogger, log: () => void lines++, child: () => silentLogger };
@@ -104,7 +104,7 @@ Deno.test("RpcServer logs a limited number of failed handshakes, however differe
   node.close();
 });
 
-Deno.test("RpcServer logs the same failure once, also if visitors come in between", async () => {
+Deno.test("RpcServer logs the same failure once, even with one-shot connections in between", async () => {
   const world = makeSimWorld();
   let lines = 0;
   const logger = { ...silentLogger, log: (level: string) => void (lines += +(level !== "debug")) };
@@ -122,12 +122,12 @@ Deno.test("RpcServer logs the same failure once, also if visitors come in betwee
   for (const one of [node, visitor]) one.close();
 });
 
-Deno.test("RpcServer logs a failed handshake as a warning, but not while its node joins", async () => {
+Deno.test("RpcServer logs a failed handshake as a warning, except while its node joins", async () => {
   for (const [clusterId, expected] of [[NO_CLUSTER, "debug"], [TEST_CLUSTER, "warn"]] as const) {
     const world = makeSimWorld();
     const levels: string[] = [];
     const logger = { ...silentLogger, log: (level: string) => void levels.push(level) };
-    const admit = () => ({ refuse: "try again later" });
+    const admit = () => ({ reject: "try again later" });
     const first = await startNode(world, 1, { admit, logger, clusterId });
     const second = await startNode(world, 2);
     second.peers.setAddress(1, first.server.address);
@@ -138,7 +138,7 @@ Deno.test("RpcServer logs a failed handshake as a warning, but not while its nod
   }
 });
 
-Deno.test("RpcServer logs once that it can't accept nodes", async () => {
+Deno.test("RpcServer logs repeated accept failures once", async () => {
   const world = makeSimWorld();
   const lines: string[] = [];
   const logger: Logger = { ...silentLogger, log: (_level, message) => void lines.push(message) };
@@ -150,7 +150,7 @@ Deno.test("RpcServer logs once that it can't accept nodes", async () => {
   };
   const { identity, close } = await startNode(world, 1);
   const server = await RpcServer.listen({
-    wrongPasswords: { delay: () => Promise.resolve(), note: () => {} },
+    loginThrottle: { delay: () => Promise.resolve(), recordFailure: () => {} },
     clock: world.clock,
     random: world.random,
     logger,
@@ -168,7 +168,7 @@ Deno.test("RpcServer logs once that it can't accept nodes", async () => {
   close();
 });
 
-Deno.test("RpcServer accepts a node while many other connections are silent", async () => {
+Deno.test("RpcServer accepts a node despite many idle connections", async () => {
   const world = makeSimWorld();
   const { simClock, simNetwork } = world;
   const first = await startNode(world, 1);
@@ -185,11 +185,11 @@ Deno.test("RpcServer accepts a node while many other connections are silent", as
   for (const one of [...silent, first, second]) one.close();
 });
 
-Deno.test("RpcServer accepts a node while many visitors of one host stay", async () => {
+Deno.test("RpcServer accepts a node despite many open one-shot connections from one host", async () => {
   const world = makeSimWorld();
   const first = await startNode(world, 1, { handler: () => new Promise<void>(() => {}) });
   const { address } = first.server;
-  // Each one has finished its handshake, and waits for the answer.
+  // Each has completed its handshake, and waits for a response.
   const visitor = await startNode(world, 3, { clusterId: NO_CLUSTER });
   const calls: Promise<unknown>[] = [];
   for (let i = 0; i < 5 * MAX_PENDING_CONNECTIONS; i++) {
@@ -207,7 +207,7 @@ Deno.test("RpcServer accepts a node while many visitors of one host stay", async
   await world.settle(Promise.all(calls));
 });
 
-Deno.test("RpcServer logs once a minute that it has too many connections, also if some of them end", async () => {
+Deno.test("RpcServer warns about the connection limit once per minute, even if some connections close", async () => {
   const world = makeSimWorld();
   const lines: string[] = [];
   const logger = loggerTo(lines);
@@ -221,20 +221,20 @@ Deno.test("RpcServer logs once a minute that it has too many connections, also i
     await world.simClock.runFor(10);
     await connect();
   }
-  const full = lines.filter((line) => line === "too many node connections: closing some");
+  const full = lines.filter((line) => line === "too many inter-node connections; closing pending ones");
   assert.equal(full.length, 1);
   close();
 });
 
-Deno.test("RpcServer delays each connection by its LoginThrottleGuard, and reports wrong passwords", async () => {
+Deno.test("RpcServer throttles each connection with its LoginThrottleGuard, and reports failed logins", async () => {
   const world = makeSimWorld();
   const first = await startNode(world, 1, {
-    admit: () => ({ refuse: "another password", isWrongPassword: true }),
+    admit: () => ({ reject: "another password", isFailedLogin: true }),
   });
   const second = await startNode(world, 2);
   second.peers.setAddress(1, first.server.address);
-  await world.until(() => first.wrongPasswords.length === 2);
-  assert.deepEqual(first.wrongPasswords, ["delay", "note"]);
+  await world.until(() => first.loginThrottle.length === 2);
+  assert.deepEqual(first.loginThrottle, ["delay", "recordFailure"]);
   second.close();
   first.close();
 });

@@ -3,7 +3,7 @@ import { assert as invariant, type Logger, silentLogger, sleep } from "../../wor
 import { RealNetwork } from "../../world/real/mod.ts";
 import {
   CallTimeoutError,
-  CallTooLongError,
+  CallTooLargeError,
   ConnectionLostError,
   OverloadedError,
   PeerUnavailableError,
@@ -28,7 +28,7 @@ const soon = { timeoutMs: 5000 };
 const bytesOf = (text: string) => new TextEncoder().encode(text);
 const textOf = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 
-/** Runs a test in both worlds, with two nodes. Node 1 knows the address of node 2. */
+/** Runs a test with two nodes, on the real and the simulated network. Node 1 has the address of node 2. */
 function testBoth(
   name: string,
   options: () => TestNodeOptions,
@@ -51,7 +51,7 @@ function testBoth(
   }
 }
 
-/** The same, but the nodes are connected. On a busy machine the first attempts may take longer than they are allowed to. */
+/** Like `testBoth`, but waits for the connection, because the first attempts may time out on a busy host. */
 function testConnected(...[name, options, test]: Parameters<typeof testBoth>): void {
   testBoth(name, options, async (world, nodes) => {
     await world.until(() => nodes[0].peers.isConnected(2));
@@ -59,13 +59,13 @@ function testConnected(...[name, options, test]: Parameters<typeof testBoth>): v
   });
 }
 
-testConnected("Peers.call() returns the reply", () => ({}), async (world, [node]) => {
+testConnected("Peers.call() returns the response", () => ({}), async (world, [node]) => {
   assert.equal(textOf(await world.settle(node.peers.call(2, 7, bytesOf("hello"), soon))), "hello");
   assert.equal(node.peers.isConnected(2), true);
   assert.equal(node.peers.helloOf(2)?.nodeId, 2);
 });
 
-testConnected("Peers.call() keeps calls in order, while replies come in any order", () => {
+testConnected("Peers.call() sends requests in order, and accepts responses in any order", () => {
   const seen: number[] = [];
   const waiting: ((bytes: Uint8Array) => void)[] = [];
   return {
@@ -98,7 +98,7 @@ testBoth("Peers.call() copies the body before it returns", () => ({}), async (wo
 });
 
 testConnected(
-  "Peers.call() returns replies that don't change later",
+  "Peers.call() returns response bodies that are not overwritten later",
   () => ({}),
   async (world, [node]) => {
     const replies: Uint8Array[] = [];
@@ -110,7 +110,7 @@ testConnected(
 );
 
 testConnected(
-  "Peers.call() sends and returns bodies of the largest size",
+  "Peers.call() sends and returns bodies of the maximum size",
   () => ({}),
   async (world, [node]) => {
     const body = new Uint8Array(MAX_BODY_BYTES);
@@ -120,11 +120,11 @@ testConnected(
       assert.ok(reply.length === body.length && reply.every((byte, i) => byte === body[i]));
     }
     const tooLarge = new Uint8Array(MAX_BODY_BYTES + 1);
-    await assert.rejects(node.peers.call(2, 1, tooLarge, soon), CallTooLongError);
+    await assert.rejects(node.peers.call(2, 1, tooLarge, soon), CallTooLargeError);
   },
 );
 
-testConnected("RpcServer ends a connection that sends more than its limit", () => ({
+testConnected("RpcServer closes a connection that exceeds the frame size limit", () => ({
   maxBodyBytes: 1000,
 }), async (world, [node]) => {
   const call = (lengthBytes: number) =>
@@ -133,7 +133,7 @@ testConnected("RpcServer ends a connection that sends more than its limit", () =
   await assert.rejects(call(1001), ConnectionLostError);
 });
 
-testConnected("RpcRejection of a handler arrives as RemoteError, thrown or rejected", () => ({
+testConnected("A handler's RpcRejection arrives as RemoteError, whether thrown or rejected", () => ({
   handler: (_from, method) => {
     const refusal = new RpcRejection(20 + method, "not the leader", Uint8Array.of(1, 2, 3));
     if (method === 0) throw refusal;
@@ -162,7 +162,7 @@ testConnected("RpcServer reports a handler's failure to its node and to the call
   assert.equal(other.failures.length, 1);
 });
 
-testConnected("Peers.call() fails at its deadline, and ignores a late reply", () => {
+testConnected("Peers.call() fails at its deadline, and ignores a late response", () => {
   let respondFirst: (() => void) | undefined;
   return {
     handler: (_from, method) => {
@@ -181,7 +181,7 @@ testConnected("Peers.call() fails at its deadline, and ignores a late reply", ()
   assert.equal(textOf(await world.settle(node.peers.call(2, 2, bytesOf(""), soon))), "prompt");
 });
 
-Deno.test("Peers.call() ends each call at its own deadline", async () => {
+Deno.test("Peers.call() times out each call at its own deadline", async () => {
   const world = makeSimWorld();
   const node = await startNode(world, 1);
   const other = await startNode(world, 2, { handler: () => new Promise(() => {}) });
@@ -197,7 +197,7 @@ Deno.test("Peers.call() ends each call at its own deadline", async () => {
   other.close();
 });
 
-Deno.test("RpcServer refuses more calls than it may handle at once", async () => {
+Deno.test("RpcServer rejects requests beyond its concurrency limit", async () => {
   const world = makeSimWorld();
   const node = await startNode(world, 1);
   const other = await startNode(world, 2, { handler: () => new Promise(() => {}) });
@@ -208,7 +208,7 @@ Deno.test("RpcServer refuses more calls than it may handle at once", async () =>
     calls.push(node.peers.call(2, 1, bytesOf(""), { timeoutMs: 100 }));
   }
   await assert.rejects(node.peers.call(2, 1, bytesOf(""), soon), OverloadedError);
-  await world.settle(Promise.allSettled(calls)); // timed out here, but still being handled there
+  await world.settle(Promise.allSettled(calls)); // timed out at the caller, but still in progress on the server
   await assert.rejects(
     world.settle(node.peers.call(2, 1, bytesOf(""), soon)),
     (error) => error instanceof RemoteError && error.code === RpcCode.overloaded,
@@ -217,7 +217,7 @@ Deno.test("RpcServer refuses more calls than it may handle at once", async () =>
   other.close();
 });
 
-testBoth("Peers.call() fails when the connection is lost, then connects again", () => {
+testBoth("Peers.call() fails when the connection is lost, and then reconnects", () => {
   let calls = 0;
   return { handler: () => calls++ === 0 ? new Promise(() => {}) : bytesOf("again") };
 }, async (world, [node, other]) => {
@@ -238,12 +238,12 @@ testBoth("Peers.call() fails when the connection is lost, then connects again", 
 });
 
 testBoth(
-  "Peers.call() fails at once when no node is at the address",
+  "Peers.call() fails immediately if no node listens at the address",
   () => ({}),
   async (world, [node, other]) => {
     await assert.rejects(
       node.peers.call(3, 1, bytesOf(""), soon),
-      /address of node 3 is not known/,
+      /address of node 3 is unknown/,
     );
     other.close();
     node.peers.setAddress(3, other.server.address);
@@ -288,10 +288,10 @@ testBoth(
   },
 );
 
-testBoth("RpcServer sends a refused node the reason", () => ({
+testBoth("RpcServer sends the reason to a rejected node", () => ({
   admit: (hello) =>
     hello.nodeId === 1
-      ? { refuse: "its incarnation is another; remove node 1 first" }
+      ? { reject: "its incarnation is another; remove node 1 first" }
       : { ok: true },
 }), async (world, [node]) => {
   await assert.rejects(
@@ -301,14 +301,14 @@ testBoth("RpcServer sends a refused node the reason", () => ({
 });
 
 testBoth(
-  "Peers refuse another node at a peer's address",
+  "Peers rejects a different node at a peer's address",
   () => ({}),
   async (world, nodes) => {
     const [node, other] = nodes;
     node.peers.setAddress(5, other.server.address);
     await assert.rejects(
       world.settle(node.peers.call(5, 1, bytesOf(""), soon)),
-      /node 5 was looked for .* but node 2 is there/,
+      /expected node 5 .* but found node 2/,
     );
   },
 );
@@ -330,8 +330,8 @@ testBoth("Peers.callAddress() calls the node at an address over a separate conne
   );
 });
 
-testBoth("Peers.callAddress() throws a refusal", () => ({
-  admit: () => ({ refuse: "this cluster is full" }),
+testBoth("Peers.callAddress() throws if the handshake is rejected", () => ({
+  admit: () => ({ reject: "this cluster is full" }),
 }), async (world, [node, other]) => {
   await assert.rejects(
     world.settle(node.peers.callAddress(other.server.address, 1, bytesOf(""), soon)),
@@ -351,7 +351,7 @@ testBoth(
   },
 );
 
-Deno.test("Peers.call() fails at once when too much is queued for a node that doesn't read", async () => {
+Deno.test("Peers.call() fails immediately if the send queue is full", async () => {
   const world = makeSimWorld();
   const node = await startNode(world, 1);
   const other = await startNode(world, 2);
@@ -370,7 +370,7 @@ Deno.test("Peers.call() fails at once when too much is queued for a node that do
   other.close();
 });
 
-Deno.test("RpcServer keeps a connection that takes a large reply slowly, not one that takes nothing", async () => {
+Deno.test("RpcServer keeps a connection to a slow reader, and closes one to a stalled reader", async () => {
   const world = makeSimWorld();
   const { simClock, simNetwork } = world;
   const node = await startNode(world, 1);
@@ -394,7 +394,7 @@ Deno.test("RpcServer keeps a connection that takes a large reply slowly, not one
   await lost;
 });
 
-Deno.test("RpcServer sends all replies, also if they are more than may be queued", async () => {
+Deno.test("RpcServer sends all responses, even if they exceed the queue capacity", async () => {
   const world = makeSimWorld();
   const node = await startNode(world, 1);
   const released: number[] = [];
@@ -418,7 +418,7 @@ Deno.test("RpcServer sends all replies, also if they are more than may be queued
   other.close();
 });
 
-Deno.test("RpcServer keeps a limited number of replies for a node that takes them slowly", async () => {
+Deno.test("RpcServer buffers a bounded number of responses for a slow reader", async () => {
   const world = makeSimWorld();
   const node = await startNode(world, 1);
   const long = new Uint8Array(MAX_BODY_BYTES / 2);
@@ -432,7 +432,7 @@ Deno.test("RpcServer keeps a limited number of replies for a node that takes the
   const done = call(2);
   const lost = (await world.settle(calls)).filter(({ status }) => status === "rejected");
   assert.ok(lost.length > 10 && lost.length < 30, `${lost.length} of 40`);
-  // ⛔ The calls were handled. Any other error would say that they had no effect.
+  // ⛔ The calls were handled. Any other error would imply that they had no effect.
   for (const outcome of lost) {
     assert.ok((outcome as PromiseRejectedResult).reason instanceof CallTimeoutError);
   }
@@ -441,7 +441,7 @@ Deno.test("RpcServer keeps a limited number of replies for a node that takes the
   other.close();
 });
 
-Deno.test("RpcServer handles one-way messages while the other side takes many replies", async () => {
+Deno.test("RpcServer handles one-way messages while many responses are queued", async () => {
   const world = makeSimWorld();
   const { simClock, simNetwork } = world;
   const node = await startNode(world, 1);
@@ -469,7 +469,7 @@ Deno.test("RpcServer handles one-way messages while the other side takes many re
   other.close();
 });
 
-Deno.test("RpcServer handles one-way messages also while records wait behind replies", async () => {
+Deno.test("RpcServer handles one-way messages while requests are deferred", async () => {
   const world = makeSimWorld();
   const { simClock, simNetwork } = world;
   const node = await startNode(world, 1);
@@ -498,7 +498,7 @@ Deno.test("RpcServer handles one-way messages also while records wait behind rep
   other.close();
 });
 
-Deno.test("Peers know that a node calls them while it must take replies before they read on", async () => {
+Deno.test("Peers records contact with a caller while reading from it is paused", async () => {
   const world = makeSimWorld();
   const { simClock, simNetwork } = world;
   const node = await startNode(world, 1);
@@ -522,7 +522,7 @@ Deno.test("Peers know that a node calls them while it must take replies before t
   other.close();
 });
 
-Deno.test("Peers detect a half-open connection, and reconnect when the network works again", async () => {
+Deno.test("Peers detects a half-open connection, and reconnects when the network recovers", async () => {
   const world = makeSimWorld();
   const node = await startNode(world, 1);
   const other = await startNode(world, 2);
@@ -538,7 +538,7 @@ Deno.test("Peers detect a half-open connection, and reconnect when the network w
   other.close();
 });
 
-Deno.test("Peers.lastContactMs() counts the connection that the other node has made", async () => {
+Deno.test("Peers.lastContactMs() includes the peer's incoming connection", async () => {
   const world = makeSimWorld();
   const [node, other] = [await startNode(world, 1), await startNode(world, 2)];
   other.peers.setAddress(1, node.server.address);
@@ -548,10 +548,10 @@ Deno.test("Peers.lastContactMs() counts the connection that the other node has m
   other.close();
 });
 
-Deno.test("Peers.lastContactMs() ignores a visitor of no cluster that has a member's id", async () => {
+Deno.test("Peers.lastContactMs() ignores a non-member that uses a member's id", async () => {
   const world = makeSimWorld();
   const node = await startNode(world, 1);
-  // An empty disk in place of node 2's: its node asks to join again and again.
+  // Node 2 has lost its disk, and repeatedly requests to join.
   const empty = await startNode(world, 2, { clusterId: NO_CLUSTER });
   const options = { timeoutMs: 1000 };
   await world.settle(empty.peers.callAddress(node.server.address, 1, new Uint8Array(1), options));
@@ -559,7 +559,7 @@ Deno.test("Peers.lastContactMs() ignores a visitor of no cluster that has a memb
   for (const { close } of [node, empty]) close();
 });
 
-Deno.test("Peers.connected() resolves when the node is connected, has moved or was removed", async () => {
+Deno.test("Peers.connected() resolves when the node connects, changes its address or is removed", async () => {
   const world = makeSimWorld();
   const [node, other] = [await startNode(world, 1), await startNode(world, 2)];
   let waits = 0;
@@ -588,7 +588,7 @@ Deno.test("Peers.connected() resolves when the node is connected, has moved or w
   for (const { close } of [node, other]) close();
 });
 
-Deno.test("Peers return to the address that a node gives itself, after metadata had an older one", async () => {
+Deno.test("Peers prefers a node's advertised address to a stale one from metadata", async () => {
   const world = makeSimWorld();
   const [node, other] = [await startNode(world, 1), await startNode(world, 2)];
   other.peers.setAddress(1, node.server.address);
@@ -599,7 +599,7 @@ Deno.test("Peers return to the address that a node gives itself, after metadata 
   other.close();
 });
 
-Deno.test("Peers make few attempts to connect to a node that refuses them, however much it sends", async () => {
+Deno.test("Peers backs off from a node that rejects it, regardless of that node's traffic", async () => {
   const world = makeSimWorld();
   const node = await startNode(world, 1);
   let attempts = 0;
@@ -607,7 +607,7 @@ Deno.test("Peers make few attempts to connect to a node that refuses them, howev
     admit: (_hello, side) => {
       if (side === "outgoing") return { ok: true };
       attempts++;
-      return { refuse: "not now" };
+      return { reject: "not now" };
     },
   });
   other.peers.setAddress(1, node.server.address);
@@ -622,7 +622,7 @@ Deno.test("Peers make few attempts to connect to a node that refuses them, howev
   other.close();
 });
 
-Deno.test("RpcServer keeps only the newest stream of a node", async () => {
+Deno.test("RpcServer keeps only the newest persistent connection of a node", async () => {
   const world = makeSimWorld();
   const server = await startNode(world, 2);
   const older = await startNode(world, 1);
@@ -669,7 +669,7 @@ Deno.test("RpcServer closes connections that don't send a handshake, and continu
   other.close();
 });
 
-Deno.test("RpcServer closes a connection whose handshake takes too long", async () => {
+Deno.test("RpcServer closes a connection whose handshake times out", async () => {
   const world = makeSimWorld();
   const node = await startNode(world, 1);
   const connection = await world.settle(
@@ -718,12 +718,12 @@ Deno.test("Peers and RpcServer produce the same transcript for the same seed", a
   assert.notEqual(await transcriptOf(8), first);
 });
 
-Deno.test("Peers log an unreachable node as a warning only after some time", async () => {
+Deno.test("Peers logs an unreachable node as a warning only after a grace period", async () => {
   const world = makeSimWorld();
   const lines: string[] = [];
   const logger: Logger = {
     ...silentLogger,
-    log: (level, message) => void (/reach peer/.test(message) && lines.push(level)),
+    log: (level, message) => void (/failed to connect to peer/.test(message) && lines.push(level)),
     child: () => logger,
   };
   const node = await startNode(world, 1, { logger });

@@ -1,9 +1,9 @@
 /**
- * The one way to define an RPC between nodes. A part declares a service, and serves it in the same file. The service's
- * methods are its client.
+ * Defines RPCs between nodes. A component declares a service and serves it in the same file. The service's methods are
+ * also its client stubs.
  *
- * A method's id is a hash of `service.method`, so there is no list of ids. The dispatcher refuses a collision when the
- * node starts. ⛔ The names are part of the protocol: to an older node, a renamed method is an unknown one.
+ * A method's id is a hash of `service.method`, so there is no central list of ids. The dispatcher detects collisions at
+ * startup. ⛔ The names are part of the protocol: an older node treats a renamed method as unknown.
  *
  * @example
  * ```ts
@@ -28,28 +28,28 @@ import type { Peers } from "./peers.ts";
 import type { CallOptions, DispatchResult, Reply } from "./rpc_connection.ts";
 import type { Caller } from "./rpc_server.ts";
 
-/** The node that has sent a request, as its handshake describes it. */
+/** The node that sent a request, as identified by its handshake. */
 export type RpcCaller = Pick<
   Caller,
-  "incarnation" | "isProved" | "nodeEpoch" | "nodeId" | "session" | "version"
+  "incarnation" | "isAuthenticated" | "nodeEpoch" | "nodeId" | "session" | "version"
 >;
 
-/** The declaration of a method, besides its types. */
+/** Options of an RPC method. */
 export interface MethodOptions<Request, Response> {
   /** Default: {@link json}. */
   readonly request?: Codec<Request>;
   readonly response?: Codec<Response, Reply>;
-  /** The timeout of calls that give none. Default: `REQUEST_TIMEOUT_MS`. */
+  /** Default timeout of a call, in milliseconds. Default: `REQUEST_TIMEOUT_MS`. */
   readonly timeoutMs?: number;
-  /** Whether a call may be repeated if its response is lost. Default: false. */
+  /** Whether a call may be retried if its response is lost. Default: false. */
   readonly isIdempotent?: boolean;
-  /** ⛔ The visitors that may call it, even without a proof. Default: none. See `dispatcher.ts`. */
+  /** ⛔ The non-members that may call the method, even unauthenticated. Default: none. See `dispatcher.ts`. */
   readonly allowedNonMembers?: "all" | "withoutCluster";
 }
 
 /** A method of a service, with or without a response. */
 export class Method<Request, Response> {
-  /** 24 bits: see `frame.ts`. */
+  /** The 24-bit method id. See `frame.ts`. */
   readonly id: number;
   readonly request: Codec<Request>;
   readonly response: Codec<Response, Reply>;
@@ -78,8 +78,8 @@ export class RpcMethod<Request, Response> extends Method<Request, Response> {
   }
 
   /**
-   * Calls another node. The request is encoded and copied before this returns. Never throws, and rejects as `Peers.call`
-   * does, or with a `RejectedError` if the node doesn't know the method.
+   * Calls another node. The request is encoded and copied before this returns. Never throws synchronously. Rejects like
+   * `Peers.call`, or with a `RejectedError` if the node does not support the method.
    */
   call(
     peers: Pick<Peers, "call">,
@@ -95,7 +95,7 @@ export class RpcMethod<Request, Response> extends Method<Request, Response> {
     }
   }
 
-  /** Calls the node at an address, as a visitor. Rejects as `Peers.callAddress` does. */
+  /** Calls the node at an address over a one-shot connection. Rejects like `Peers.callAddress`. */
   async callAddress(
     peers: Pick<Peers, "callAddress">,
     address: Address,
@@ -106,7 +106,7 @@ export class RpcMethod<Request, Response> extends Method<Request, Response> {
       .then(this.response.decode, this.#rethrow);
   }
 
-  /** Adds the method's name to the error of an older node, which knows only the id. */
+  /** Adds the method name to the error from an older node, which has only the id. */
   readonly #rethrow = (error: unknown): never => {
     if (!(error instanceof RemoteError) || error.code !== RpcCode.unknownMethod) throw error;
     throw new RejectedError(`RPC ${this.name} failed: ${error.message}`);
@@ -147,8 +147,8 @@ export function defineService<Declared extends Record<string, (name: string) => 
 }
 
 /**
- * A handler for each method of a service. Handlers are called in the order of arrival, without waiting for earlier ones.
- * Their errors reach the caller with their code (`common/errors.ts`).
+ * One handler for each method of a service. Handlers are called in order of arrival, without waiting for earlier ones.
+ * Their errors reach the caller with the error code (`common/errors.ts`).
  */
 export type Handlers<Service> = {
   readonly [Name in keyof Service]: Service[Name] extends Method<infer Request, infer Response>
@@ -159,7 +159,7 @@ export type Handlers<Service> = {
 /** A method that this node serves. */
 export interface Endpoint<M = AnyMethod, Handler = unknown> {
   readonly method: M;
-  /** For calls of this node to itself, which need no encoding. */
+  /** The typed handler, for local calls that need no encoding. */
   readonly handler: Handler;
   /** Decodes a request, calls the handler, and encodes its response. */
   readonly dispatch: (body: Uint8Array, caller: RpcCaller) => DispatchResult;
@@ -168,13 +168,13 @@ export interface Endpoint<M = AnyMethod, Handler = unknown> {
 /** The endpoints of a service, by name. */
 export type Endpoints = Readonly<Record<string, Endpoint>>;
 
-/** An endpoint that this node calls, too. Its handler doesn't need the caller. */
+/** An endpoint that can also be called locally, because its handler does not need the caller. */
 export type LocalEndpoint<Request, Response> = Endpoint<
   RpcMethod<Request, Response>,
   NoInfer<(request: Request) => Response | Promise<Response>>
 >;
 
-/** The endpoints of a service that has only those. */
+/** The endpoints of a service whose methods can all be called locally. */
 export type LocalEndpoints<Service> = {
   readonly [Name in keyof Service]: Service[Name] extends RpcMethod<infer Request, infer Response>
     ? LocalEndpoint<Request, Response>

@@ -1,8 +1,8 @@
 /**
- * The two files of one cold list. `layout/cold_record.ts` shows their bytes.
+ * The two mirrored files of one cold list. See `layout/cold_record.ts` for the format.
  *
- * Each read looks at both copies, and takes each record from a copy in which it is valid. So the list survives any damage
- * that doesn't hit the same record twice, and the scrub's reads find damage in either copy.
+ * Every read checks both copies and returns the record from a valid one. The list therefore survives any corruption
+ * that does not affect the same record in both copies, and the scrub detects corruption in either copy.
  *
  * @module
  */
@@ -32,19 +32,19 @@ import {
 } from "../layout/mod.ts";
 import { SalvageReader } from "../reading/mod.ts";
 
-/** Bytes that a scan reads at a time. */
+/** Read size of a scan, in bytes. */
 const SCAN_BYTES = 1 << 20;
 
-/** The valid part of a list. */
+/** The generation and valid length of a list. */
 type ColdListEnd = Omit<ColdListImage, "live">;
 
-/** Returns the record at an offset; `null` if both copies are damaged there. ⚠ It is valid until the next call. */
+/** Returns the record at an offset, or `null` if both copies are corrupt. ⚠ The view is valid until the next call. */
 export type ColdCursor = (offset: number) => Promise<Uint8Array | null>;
 
-/** Records that are appended together. */
+/** Cold records that are appended with one sync. */
 export class ColdBatch {
   readonly out: ByteWriter = new ByteWriter();
-  /** One for each record. */
+  /** The location of each record in the list. */
   readonly places: ColdLocation[] = [];
   readonly #list: ColdList;
 
@@ -52,7 +52,7 @@ export class ColdBatch {
     this.#list = list;
   }
 
-  /** Adds a record. `writeBody` appends its log. */
+  /** Adds a record. `writeBody` encodes the log image. */
   add(writeBody: (out: ByteWriter) => void): void {
     const { key, lengthBytes: listBytes, records } = this.#list, { out } = this;
     const ordinal = records + this.places.length, offset = listBytes + out.lengthBytes;
@@ -61,17 +61,17 @@ export class ColdBatch {
   }
 }
 
-/** One generation of the list, with its open files. */
+/** One generation of the cold list. Owns its open files. */
 export class ColdList {
   readonly key: ColdKey;
-  /** Bytes and records that are durable in both copies. What follows in the files doesn't count. */
+  /** Number of bytes and records that are durable in both copies. Any data beyond them is ignored. */
   lengthBytes: number;
   records: number;
-  /** Names of the copies that are missing, or in which a read has found a damaged record. */
+  /** File names of the copies that are missing or contain a corrupt record. */
   readonly damaged: Set<string> = new Set();
   /** The copies that exist. */
   readonly files: DiskFile[] = [];
-  /** The disk has failed a read. Such bytes look corrupt, but a later read may get them. */
+  /** Whether a read failed with an I/O error. The affected records appear corrupt, but a later read may succeed. */
   hasReadError = false;
   readonly #disk: ReadableDisk;
   readonly #loads = new Set<Promise<unknown>>();
@@ -110,9 +110,9 @@ export class ColdList {
     return coldFileNames(this.key.generation);
   }
 
-  /** ⛔ The records count only when they are durable in both copies. @throws {DiskError} The list is unchanged then. */
+  /** ⛔ Records are valid only once both copies are durable. @throws {DiskError} The list is then unchanged. */
   async append(disk: Disk, { out, places }: ColdBatch): Promise<void> {
-    assert(this.files.length === this.names.length, "both copies of a cold list are written");
+    assert(this.files.length === this.names.length, "both copies of the cold list must exist");
     const lengthBytes = this.lengthBytes + out.lengthBytes;
     for (const file of this.files) await disk.allocate(file, lengthBytes, out.view);
     this.lengthBytes = lengthBytes;
@@ -129,7 +129,7 @@ export class ColdList {
     return decodeLog(coldRecordBody(record));
   }
 
-  /** Makes a cursor for ascending offsets, with a read window of the given size. */
+  /** Creates a buffered cursor for reads at ascending offsets. */
   cursor(windowBytes: number = SCAN_BYTES): ColdCursor {
     const disk = new SalvageReader({
       read: (reads) =>
@@ -151,12 +151,12 @@ export class ColdList {
     };
   }
 
-  /** The error for a record that is damaged in both copies. */
+  /** Returns the error for a record that is corrupt in both copies. */
   errorAt(offset: number): CorruptColdListError {
     return new CorruptColdListError(this.names, offset);
   }
 
-  /** Waits for the loads in flight, and closes the files. */
+  /** Waits for in-flight loads, then closes the files. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await Promise.allSettled(this.#loads);
@@ -178,7 +178,7 @@ export class ColdList {
   }
 }
 
-/** The part of a file that was read last. */
+/** A read buffer that holds the most recently read range of a file. */
 class FileWindow {
   readonly file: DiskFile;
   readonly #disk: Pick<Disk, "read">;
@@ -192,7 +192,7 @@ class FileWindow {
     this.#buffer = new Uint8Array(Math.min(options.windowBytes, file.sizeBytes));
   }
 
-  /** A view of a range; empty if the file ends before the range does. */
+  /** Returns a view of a range, or an empty view if the range extends past the end of the file. */
   async at(offset: number, length: number): Promise<Uint8Array> {
     const end = offset + length, isInFile = end <= this.file.sizeBytes;
     if (isInFile && (offset < this.#start || end > this.#end)) await this.#read(offset, length);

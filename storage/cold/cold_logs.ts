@@ -1,14 +1,15 @@
 /**
- * Moves sealed logs out of the checkpoint, into the cold list (spec/DECISIONS.md, 106).
+ * Moves sealed logs from the checkpoint to the cold list (docs/internals/storage.md).
  *
- * A cold record is only another encoding of a log's image. A checkpoint has one bit for it, and recovery treats it like an
- * image in the checkpoint itself. So the journal's rules hold for cold logs, too. A deletion is a journal record and a
- * cleared bit, and needs no room in the list. A cut, a trim or damage *thaws* a log: checkpoints have its image again.
+ * A cold record is just another encoding of a log's image. A checkpoint has one live bit per record, and recovery
+ * treats a live record like an image in the checkpoint, so the journal's rules also apply to cold logs. A deletion is a
+ * journal record plus a cleared bit, and needs no space in the list. A truncation, a trim or corruption makes a log
+ * warm again: checkpoints then contain its image.
  *
- * If a record is corrupt in both copies, its log reports damage, so the owner replaces it. The rewrite after that deletion
- * finds the log's space (`lost_space.ts`).
+ * If a record is corrupt in both copies, its log reports corruption, and the owner deletes and replaces the log. The
+ * next rewrite of the list reclaims the log's space (`lost_space.ts`).
  *
- * The list changes only before a checkpoint is encoded, as a part of its write. So no two changes run at the same time.
+ * The list is modified only as the first step of writing a checkpoint, so modifications never run concurrently.
  *
  * @module
  */
@@ -34,23 +35,23 @@ import { ColdBatch, ColdList } from "./cold_list.ts";
 import { LoadedExtents } from "./loaded_extents.ts";
 import { LostSpace } from "./lost_space.ts";
 
-/** Bytes of records that are appended with one sync. The serving thread copies them. */
+/** Target size of the records that are appended with one sync, in bytes. The main thread encodes them. */
 const BATCH_BYTES = 1 << 20;
-/** Time until the next attempt after a rewrite has failed, milliseconds. Each one may copy hundreds of megabytes. */
+/** Backoff after a failed rewrite, in milliseconds. Each attempt may copy hundreds of megabytes. */
 const REWRITE_RETRY_MS = 60_000;
-/** A gap at the end of a file is short up to the file's size divided by this: 2 MiB of 1 GiB. */
+/** A gap at the end of a file counts as small up to the file size divided by this: 2 MiB for 1 GiB. */
 const FILE_END_SHARE = 512;
 /** Number of checkpoints on disk. */
 const CHECKPOINTS = 2;
 
-/** Something that a checkpoint on disk may still name. */
+/** A resource that a checkpoint on disk may still reference. */
 interface Retired {
-  /** The number of written checkpoints from which on none names it. */
+  /** The checkpoint count at which no checkpoint references it any more. */
   readonly until: number;
   readonly release: () => void | Promise<void>;
 }
 
-/** The sealed logs of one store. */
+/** Owns the cold list, and tracks which logs are warm, sealed or cold. Called by the store and its checkpoints. */
 export class ColdLogs implements ColdStorage {
   /** See `LogStore.observeColdList()`. */
   onWrite: ((writing: Promise<void>) => void) | null = null;
@@ -59,25 +60,25 @@ export class ColdLogs implements ColdStorage {
   readonly #store: StoreParts;
   readonly #reserve: Pick<Reserve, "mustBeHeld">;
   readonly #loaded: LoadedExtents;
-  /** Sealed logs that aren't cold yet. */
+  /** Sealed logs that are not cold yet. */
   readonly #sealed = new Set<LogState>();
-  /** Logs with a record in the list. A deleted one stays while its record is read. */
+  /** Logs with a record in the list. A deleted log remains here while its record is being read. */
   readonly #cold = new Set<LogState>();
-  /** Bytes of their records. */
+  /** Total size of the records of `#cold`, in bytes. */
   #liveBytes = 0;
-  /** See `ColdListImage.live`. It has room to grow. */
+  /** See `ColdListImage.live`. Allocated with spare capacity. */
   #live = new Uint8Array(0);
-  /** Number of deleted logs whose records could not be read, and how many of them had their space found, and freed. */
+  /** Number of deleted logs with an unreadable record, and how many of them had their space located and freed. */
   readonly #losses = { total: 0, found: 0, freed: 0 };
   /** `null` until a log has become cold. */
   #list: ColdList | null = null;
-  /** Earlier lists, until their files are closed. */
+  /** Previous generations whose files are still open. */
   readonly #oldLists = new Set<ColdList>();
   #nextGeneration = 1;
   #retired: Retired[] = [];
   #checkpoints = 0;
   #rewriteAtMs = -Infinity;
-  /** The last write that `onWrite` has seen has failed. */
+  /** Whether the last write that was reported to `onWrite` failed. */
   #hasFailed = false;
 
   constructor(store: StoreParts, reserve: Pick<Reserve, "mustBeHeld">) {
@@ -99,20 +100,20 @@ export class ColdLogs implements ColdStorage {
     return this.hasSealed || this.#retired.length > 0 || this.#isDamaged || this.#hasFailed;
   }
 
-  /** What a checkpoint says of the list. ⛔ `live` is a view: it follows the logs that are thawed during the encoding. */
+  /** The list's state for a checkpoint. ⛔ `live` is a view, so it reflects logs that become warm during encoding. */
   get image(): ColdListImage | undefined {
     if (this.#list === null) return undefined;
     const { key: { generation }, lengthBytes, records } = this.#list;
     return { generation, lengthBytes, records, live: this.#bitsOf(records) };
   }
 
-  /** Takes a new log, or one that recovery has found. */
+  /** Registers a new or recovered log. */
   add(log: LogState): void {
     if (log.cold === null) this.warm.add(log);
     else this.#enlist(log, log.cold);
   }
 
-  /** Opens the list that the store was recovered from. Call it before the first checkpoint. @throws {DiskError} */
+  /** Opens the list that recovery used. Must be called before the first checkpoint. @throws {DiskError} */
   async begin(
     found: { list: ColdListImage | undefined; damaged: readonly string[]; isClean: boolean },
   ): Promise<void> {
@@ -127,11 +128,11 @@ export class ColdLogs implements ColdStorage {
     const list = this.#list = await ColdList.open(disk, { end: found.list, key });
     for (const file of found.damaged) {
       list.damaged.add(file);
-      logger.log("warn", "a copy of the cold list is damaged or missing; it will be rewritten", {
+      logger.log("warn", "a copy of the cold list is corrupt or missing; it will be rewritten", {
         file,
       });
     }
-    // ⛔ As for data files: after a lost write, the system may lose the next one at the same place, too.
+    // ⛔ As with data files: after a lost write, the kernel may also lose the next write to the same location.
     if (!found.isClean) await disk.reload(list.files);
   }
 
@@ -147,7 +148,7 @@ export class ColdLogs implements ColdStorage {
     return log.cold === null ? undefined : this.#loaded.load(log);
   }
 
-  /** Runs `work` while the log has its extents. */
+  /** Runs `work` with the log's extents pinned in memory. */
   async withExtents(log: LogState, work: () => Promise<void>): Promise<void> {
     log.users++;
     try {
@@ -158,7 +159,7 @@ export class ColdLogs implements ColdStorage {
     }
   }
 
-  /** ⛔ Call it before a log changes, with its extents loaded. Otherwise checkpoints would name its old record. */
+  /** ⛔ Call before modifying a log, with its extents loaded. Otherwise checkpoints would reference a stale record. */
   thaw(log: LogState): void {
     if (log.cold !== null) {
       this.#setLive(log.cold, false);
@@ -176,16 +177,16 @@ export class ColdLogs implements ColdStorage {
     else this.#sealed.delete(log);
   }
 
-  /** Thaws a cold log that is being deleted, so that its space can be freed. Never rejects. */
+  /** Loads a cold log that is being deleted, so that its space can be freed. Never rejects. */
   async loadDeletedCold(log: LogState): Promise<void> {
-    // ⛔ At once: the next checkpoint may have a new log of this name.
+    // ⛔ Clear the bit immediately, because the next checkpoint may contain a new log with the same name.
     this.#setLive(log.cold!, false);
     try {
       await this.withExtents(log, () => Promise.resolve(this.thaw(log)));
     } catch (error) {
       this.thaw(log);
       this.#losses.total++;
-      const text = "the space of a deleted log stays taken until the cold list is rewritten";
+      const text = "failed to load a deleted log; its space is freed when the cold list is rewritten";
       this.#store.logger.log("warn", text, { log: log.name, error: String(error) });
     }
   }
@@ -194,7 +195,7 @@ export class ColdLogs implements ColdStorage {
     const isRewriteDue = this.#isRewriteDue();
     if (isRewriteDue && this.#store.clock.nowMs() < this.#rewriteAtMs) {
       if (this.#isDamaged || !this.hasSealed) return undefined;
-      // The failed rewrite remains the reported outcome.
+      // Skip `onWrite`, so that the failed rewrite remains the reported outcome.
       return this.#freeze(pause).catch(() => {});
     }
     if (!isRewriteDue && !this.hasSealed && !this.#hasFailed) return undefined;
@@ -245,19 +246,19 @@ export class ColdLogs implements ColdStorage {
     bits[at] = isLive ? bits[at]! | bit : bits[at]! & ~bit;
   }
 
-  /** A view of the bits of the first records. */
+  /** Returns a view of the live bits of the first `records` records. */
   #bitsOf(records: number): Uint8Array {
     const length = Math.ceil(records / 8), before = this.#live;
     if (length > before.length) (this.#live = new Uint8Array(2 * length)).set(before);
     return this.#live.subarray(0, length);
   }
 
-  /** A failure doesn't stop the checkpoint, which then has the images itself. */
+  /** Records a failure without failing the checkpoint, which then contains the log images itself. */
   async #quietly(writing: Promise<void>): Promise<void> {
     this.#hasFailed = await writing.then(() => false, () => true);
   }
 
-  /** ⛔ Calls `release` when both checkpoints were written after now. A start may use either. */
+  /** ⛔ Calls `release` only after both checkpoints have been rewritten, because recovery may use either. */
   #retire(release: Retired["release"]): void {
     this.#retired.push({ until: this.#checkpoints + CHECKPOINTS, release });
   }
@@ -270,7 +271,7 @@ export class ColdLogs implements ColdStorage {
         await retired.release();
       } catch (error) {
         this.#retired.push(retired);
-        this.#store.logger.log("warn", "an old cold list could not be deleted", {
+        this.#store.logger.log("warn", "failed to delete an old cold list", {
           error: String(error),
         });
       }
@@ -289,7 +290,7 @@ export class ColdLogs implements ColdStorage {
       const logs = this.#encodeSome(waiting, batch);
       if (logs.length > 0) await this.#append(list, batch);
       for (const [index, { changes, log }] of logs.entries()) {
-        // ⛔ The log may have changed during the append. Then its record never counts.
+        // ⛔ If the log changed during the append, its record must never become live.
         const isSame = log.changes === changes && !log.isClosed && log.damaged.length === 0;
         if (isSame) this.#makeCold(log, batch.places[index]!);
       }
@@ -297,12 +298,12 @@ export class ColdLogs implements ColdStorage {
     }
   }
 
-  /** Takes logs from `waiting`, and adds those that are ready to the batch. */
+  /** Pops logs from `waiting`, and encodes those that are ready into the batch. */
   #encodeSome(waiting: LogState[], batch: ColdBatch): { log: LogState; changes: number }[] {
     const logs: { log: LogState; changes: number }[] = [];
     while (waiting.length > 0 && batch.out.lengthBytes < BATCH_BYTES) {
       const log = waiting.pop()!;
-      // A damaged log stays in the checkpoint, until it is cut or deleted.
+      // A corrupt log stays in the checkpoint until it is truncated or deleted.
       if (log.damaged.length > 0) this.#sealed.delete(log);
       if (!this.#isReady(log)) continue;
       this.#fitExtents(log);
@@ -315,9 +316,9 @@ export class ColdLogs implements ColdStorage {
   #isReady(log: LogState): boolean {
     if (!this.#sealed.has(log) || log.damaged.length > 0) return false;
     if (log.extentsSyncedPosition !== log.endPosition) return false;
-    // ⛔ The checkpoint describes the log at its mark. Replay would add later extents a second time.
+    // ⛔ The log must be unchanged since the checkpoint mark. Otherwise replay would add its newer extents twice.
     if (!this.#store.mark.isUnchanged(log)) return false;
-    // ⛔ The eraser doesn't see the extents of cold logs, so it must be done with them.
+    // ⛔ The eraser skips cold logs, so it must have finished with these extents.
     return log.extents.every((extent) => {
       const { file, length, start } = extent.range;
       return !file.mayBeStale(start + extent.usedBytes, start + length + gapBehind(extent));
@@ -325,8 +326,8 @@ export class ColdLogs implements ColdStorage {
   }
 
   /**
-   * Gives back the rest of the last extent. Adds short gaps to the extents before them: otherwise each extent would leave a
-   * free range in memory, which hardly any log can use.
+   * Releases the unused end of the last extent, and merges small gaps into the preceding extents. Otherwise each extent
+   * would leave a free range in memory that is too small for almost any log.
    */
   #fitExtents(log: LogState): void {
     const { files } = this.#store, { tail } = log;
@@ -348,7 +349,7 @@ export class ColdLogs implements ColdStorage {
 
   #makeCold(log: LogState, place: ColdLocation): void {
     for (const { file, range, start, usedBytes } of log.extents) {
-      // Its frames have overwritten what was stale there, and are synced.
+      // The extent's frames are synced, and have overwritten any stale data in this range.
       file.markErased(start, start + usedBytes);
       file.cold.give(start, start + range.length);
     }
@@ -357,14 +358,14 @@ export class ColdLogs implements ColdStorage {
     this.#loaded.add(log);
   }
 
-  /** Whether a copy is damaged, or more than half of the list doesn't count any more. */
+  /** Returns whether a copy is corrupt, or dead records make up more than half of the list. */
   #isRewriteDue(): boolean {
     if (this.#list === null) return false;
     const liveBytes = this.#liveBytes, deadBytes = this.#list.lengthBytes - liveBytes;
     return this.#isDamaged || deadBytes > Math.max(liveBytes, this.#store.limits.coldDeadBytesMin);
   }
 
-  /** Replaces the list by one of the next generation, with only the records that count. */
+  /** Replaces the list with a new generation that contains only the live records. */
   async #rewrite(pause: () => Promise<void>): Promise<void> {
     const { clock, disk, files, key } = this.#store;
     const generation = this.#nextGeneration++, old = this.#list;
@@ -380,7 +381,7 @@ export class ColdLogs implements ColdStorage {
     } catch (error) {
       this.#rewriteAtMs = clock.nowMs() + REWRITE_RETRY_MS;
       await list?.close();
-      // No checkpoint names these files, and a full disk needs their room.
+      // No checkpoint references these files, and a full disk needs the space.
       for (const name of coldFileNames(generation)) {
         await disk.remove(name).catch(() => this.#retire(() => disk.remove(name)));
       }
@@ -403,7 +404,7 @@ export class ColdLogs implements ColdStorage {
     });
   }
 
-  /** Copies the records of all cold logs to an empty list, and returns their places in it. */
+  /** Copies the records of all cold logs to an empty list, and returns their new locations. */
   async #copyRecords(
     to: ColdList,
     { lost, pause }: { lost: LostSpace | null; pause: () => Promise<void> },
@@ -425,7 +426,7 @@ export class ColdLogs implements ColdStorage {
       await pause();
       batch = new ColdBatch(to);
     }
-    // ⛔ Also without records: it makes the names durable.
+    // ⛔ Append even an empty batch, because the append makes the file names durable.
     await this.#append(to, batch);
     return places;
   }
@@ -442,11 +443,11 @@ function encodedLog(log: LogState): Uint8Array {
   return out.view;
 }
 
-/** The length of the free range right behind an extent, if that is short for the extent or its file; otherwise 0. */
+/** Returns the length of the free range after an extent if it is small relative to the extent or file, otherwise 0. */
 function gapBehind(extent: Extent): number {
   const { file, length, start } = extent.range, end = start + length;
   const restBytes = file.sizeBytes - end;
-  // Otherwise nearly each file would keep a gap at its end, and none would be full.
+  // Without this case, nearly every file would keep a gap at its end and never become full.
   const isAtEnd = restBytes <= file.sizeBytes / FILE_END_SHARE;
   const bytesMax = Math.max(alignExtent(length / EXTENT_SHRINK_MAX), isAtEnd ? restBytes : 0);
   const [gap] = file.free.within(end, end + bytesMax + 1);

@@ -1,6 +1,6 @@
 /**
- * The cold logs of a checkpoint, for recovery and verification. It reads the list once, and keeps of each log only its
- * image without extents. Of the extents it keeps only which space they take.
+ * Reads the cold logs of a checkpoint for recovery and verification. The list is scanned once. For each log, only the
+ * image without extents and the space that the extents occupy are retained in memory.
  *
  * @module
  */
@@ -24,33 +24,33 @@ import {
 } from "../layout/mod.ts";
 import { ColdList } from "./cold_list.ts";
 
-/** Maximum number of logs that a start drops: the records of one block. More suggest that the files are the wrong ones. */
+/** Maximum number of logs that recovery may drop: one block of records. More would suggest mismatched files. */
 const DROPPED_LOGS_MAX = BLOCK_BYTES / COLD_RECORD_ALIGN_BYTES;
 
-/** What one checkpoint's cold list has. */
+/** The contents of the cold list that one checkpoint references. */
 export class FoundColdLogs {
-  /** Names of the copies that are damaged or missing. */
+  /** File names of the copies that are corrupt or missing. */
   damaged: string[] = [];
-  /** One for each record that counts and is damaged in both copies. Its log is unknown. */
+  /** One error for each live record that is corrupt in both copies. The affected log is unknown. */
   readonly lost: CorruptColdListError[] = [];
-  /** What is wrong if no copy exists. */
+  /** A description of each missing file, if neither copy exists. */
   missing: string[] = [];
-  /** Both copies have their length, and were read without an error. */
+  /** Whether both copies have the expected length and were read without an I/O error. */
   #isFullyRead = false;
   readonly #disk: ReadableDisk;
   readonly #key: FrameKey;
   readonly #image: ColdListImage | undefined;
-  /** By file number: the space of the logs that are still cold. */
+  /** Space occupied by the logs that are still cold, by file number. */
   readonly #taken = new Map<number, FreeSpace>();
 
-  /** Without a call of {@link addTo} it has no logs. */
+  /** The instance is empty until {@link addTo} is called. */
   constructor(disk: ReadableDisk, { crc, image }: { crc: Crc32c; image: StoreImage }) {
     this.#disk = disk;
     this.#key = { crc, salt: image.salt };
     this.#image = image.coldList;
   }
 
-  /** Reads the list, and adds its logs to those of the checkpoint. @throws {DiskError} */
+  /** Reads the list, and adds its logs to the checkpoint's logs. @throws {DiskError} */
   async addTo(logs: LogImage[]): Promise<void> {
     if (this.#image === undefined) return;
     await this.#withList(async (list) => {
@@ -64,7 +64,7 @@ export class FoundColdLogs {
   }
 
   /**
-   * ⛔ C3. A start drops the log of a lost record, and its space is overwritten. So the record must be lost for good.
+   * ⛔ C3. Recovery drops the log of a lost record and reuses its space, so it must be certain that the loss is permanent.
    *
    * @throws {MissingFileError | CorruptColdListError}
    */
@@ -73,7 +73,7 @@ export class FoundColdLogs {
     if (this.lost.length > (this.#isFullyRead ? DROPPED_LOGS_MAX : 0)) throw this.lost[0];
   }
 
-  /** Gives logs their extents, one by one. They are ordinary logs afterwards. @throws {CorruptColdListError | DiskError} */
+  /** Loads the extents of each log, which makes it warm. @throws {CorruptColdListError | DiskError} */
   async thaw(logs: readonly LogImage[], onThawed?: (log: LogImage) => void): Promise<void> {
     if (logs.length === 0) return;
     await this.#withList(async (list) => {
@@ -88,7 +88,7 @@ export class FoundColdLogs {
     });
   }
 
-  /** The space of all cold logs. Adjacent extents are joined. */
+  /** Returns the space occupied by all cold logs. Adjacent extents are merged. */
   ranges(): ExtentLocation[] {
     const ranges: ExtentLocation[] = [];
     for (const [fileNumber, space] of this.#taken) {
@@ -106,7 +106,7 @@ export class FoundColdLogs {
 
   async #scan(list: ColdList, logs: LogImage[]): Promise<void> {
     const cursor = list.cursor();
-    // The ordinal that is due, and where its record should begin.
+    // The next expected ordinal, and the offset at which its record should start.
     let due = 0, dueOffset = 0;
     const skipTo = (ordinal: number) => {
       for (let error; due < ordinal; due++) {

@@ -1,5 +1,5 @@
 /**
- * Keeps the extents of recently used cold logs in memory, up to `coldExtentsMax`.
+ * An LRU cache of the extents of cold logs, bounded by `coldExtentsMax`.
  *
  * @module
  */
@@ -7,11 +7,11 @@
 import { Extent, type LogImage } from "../layout/mod.ts";
 import type { LogState, StoreParts } from "../writing/mod.ts";
 
-/** The loaded cold logs of one store. */
+/** Loads and evicts the extents of cold logs. Owned by `ColdLogs`. */
 export class LoadedExtents {
   readonly #store: Pick<StoreParts, "files" | "indexes" | "limits">;
   readonly #read: (log: LogState) => Promise<LogImage>;
-  /** Each log with the number of its extents. The least recently used one is the first. */
+  /** The number of extents of each cached log, least recently used first. */
   readonly #logs = new Map<LogState, number>();
   readonly #loading = new Map<LogState, Promise<void>>();
   #extents = 0;
@@ -26,8 +26,8 @@ export class LoadedExtents {
   }
 
   /**
-   * Makes sure that a cold log has its extents. Returns a promise only if it must read them. ⛔ Count the caller in
-   * `log.users` first, and until it is done with them.
+   * Ensures that a cold log's extents are loaded. Returns a promise only if they must be read from disk.
+   * ⛔ Increment `log.users` first, and decrement it only when the extents are no longer needed.
    */
   load(log: LogState): Promise<void> | undefined {
     if (!log.isUnloaded) return void this.add(log);
@@ -39,10 +39,10 @@ export class LoadedExtents {
     return loading;
   }
 
-  /** Notes the use of a cold log that has its extents. May unload any log without users. */
+  /** Marks a loaded cold log as recently used. May evict any log that has no users. */
   add(log: LogState): void {
     this.remove(log);
-    // An empty log counts, too.
+    // Add 1, so that empty logs also count toward the limit.
     this.#logs.set(log, log.extents.length + 1);
     this.#extents += log.extents.length + 1;
     for (const oldest of this.#logs.keys()) {
@@ -51,7 +51,7 @@ export class LoadedExtents {
     }
   }
 
-  /** Stops counting a log. It keeps its extents. */
+  /** Removes a log from the cache without unloading its extents. */
   remove(log: LogState): void {
     this.#extents -= this.#logs.get(log) ?? 0;
     this.#logs.delete(log);

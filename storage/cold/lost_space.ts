@@ -1,5 +1,5 @@
 /**
- * Finds the space of deleted cold logs whose records can't be read. It is the cold space that no other record names.
+ * Finds the space of deleted cold logs whose records are unreadable: the cold space that no other record references.
  *
  * @module
  */
@@ -12,10 +12,10 @@ import {
   FreeSpace,
 } from "../layout/mod.ts";
 
-/** One search. No log may become cold while it runs. */
+/** The state of one search, which `ColdLogs` runs during a rewrite. No log may become cold during the search. */
 export class LostSpace {
   readonly #files: DataFiles;
-  /** By file number: the cold space that no record has named yet. */
+  /** Cold space that no record has referenced so far, by file number. */
   readonly #unnamed = new Map<number, FreeSpace>();
 
   constructor(files: DataFiles) {
@@ -27,14 +27,14 @@ export class LostSpace {
     }
   }
 
-  /** ⛔ Call it with the record of each log that is still cold. Otherwise its extents are overwritten. */
+  /** ⛔ Must be called with the record of every log that is still cold. Otherwise its extents would be overwritten. */
   keep(body: Uint8Array): void {
     decodeLogWithoutExtents(body, (fileNumber, start, sizeBytes) => {
       this.#unnamed.get(fileNumber)!.claim(start, start + alignExtent(sizeBytes));
     });
   }
 
-  /** Removes the lost ranges from the cold space. ⛔ Logs that were thawed meanwhile have taken theirs out of it. */
+  /** Removes the lost ranges from the cold space and returns them. ⛔ Excludes logs that have since become warm. */
   take(): ByteRange[] {
     return [...this.#unnamed].flatMap(([number, space]) => {
       const file = this.#files.get(number), spans = [...space.shared(file.cold)];

@@ -1,7 +1,7 @@
 /**
- * Sealed logs outside the checkpoint (spec/DECISIONS.md, 106). `cold_list.ts` reads and appends to the two files,
- * `found_cold_logs.ts` reads them at a start, `cold_logs.ts` moves logs into them, and `loaded_extents.ts` keeps the
- * extents of recently read logs in memory. `lost_space.ts` finds the space of deleted logs without a readable record.
+ * Stores sealed logs outside the checkpoint (docs/internals/storage.md). `cold_list.ts` reads and appends to the two
+ * files, `found_cold_logs.ts` scans them during recovery, `cold_logs.ts` moves logs into them, and `loaded_extents.ts`
+ * caches the extents of recently read logs. `lost_space.ts` reclaims the space of deleted logs with unreadable records.
  * Uses `common/`, `layout/`, `reading/` and `writing/`.
  *
  * @module

@@ -1,6 +1,6 @@
 /**
- * CRC-32C (Castagnoli, RFC 3720 appendix B.4): the checksum of everything that Walrus writes to
- * disk. The shim has a faster one, which is passed as a value. This one works without the shim.
+ * CRC-32C (Castagnoli, RFC 3720 appendix B.4), the checksum of everything that Walrus writes to disk. This is the
+ * fallback implementation. When the native shim is available, its faster function is injected instead.
  *
  * @module
  */
@@ -8,17 +8,16 @@
 import { assert, wrapU32 } from "../../world/mod.ts";
 
 /**
- * The CRC of `bytes[start, end)`, an unsigned 32-bit integer. `seed` is 0, or the CRC of the bytes
- * before these.
+ * Returns the CRC of `bytes[start, end)` as an unsigned 32-bit integer. `seed` is 0, or the CRC of the preceding bytes.
  */
 export type Crc32c = (bytes: Uint8Array, start: number, end: number, seed: number) => number;
 
 /** The polynomial with its bits reflected. */
 const POLYNOMIAL = 0x82f63b78;
-/** Bytes taken in one step. */
+/** Number of bytes processed per step (slicing-by-8). */
 const SLICES = 8;
 
-/** Table k, at [256 k, 256 (k + 1)): the CRC of a byte that k zero bytes follow. */
+/** Builds the lookup tables. Table k, at [256 k, 256 (k + 1)), holds the CRC of a byte followed by k zero bytes. */
 function makeTables(): Int32Array {
   const tables = new Int32Array(SLICES * 256);
   for (let value = 0; value < 256; value++) {
@@ -52,7 +51,7 @@ export function crc32cByTables(
   end: number,
   seed: number,
 ): number {
-  assert(start >= 0 && start <= end && end <= bytes.length, "a CRC's range is within its bytes");
+  assert(start >= 0 && start <= end && end <= bytes.length, "the CRC range must be in bounds");
   const tables = TABLES;
   let crc = ~seed;
   let at = start;
@@ -68,9 +67,9 @@ export function crc32cByTables(
   return wrapU32(~crc);
 }
 
-/** The checksum of two runs of bytes, one after the other, from the checksum of each and the length of the second. */
+/** Returns the checksum of two concatenated byte ranges, given the checksum of each and the length of the second. */
 export function joinCrc32c(first: number, second: number, secondBytes: number): number {
-  // Each byte of the second run multiplies the first checksum by x^8. The highest bit stands for x^0.
+  // Each byte of the second range multiplies the first checksum by x^8. The highest bit represents x^0.
   for (let power = 0x00800000; secondBytes > 0; secondBytes = Math.floor(secondBytes / 2)) {
     if (secondBytes % 2 === 1) first = productOf(first, power);
     power = productOf(power, power);
@@ -78,7 +77,7 @@ export function joinCrc32c(first: number, second: number, secondBytes: number): 
   return wrapU32(first ^ second);
 }
 
-/** Multiplies two polynomials, modulo that of the checksum. */
+/** Multiplies two polynomials modulo the CRC polynomial. */
 function productOf(a: number, b: number): number {
   let product = 0;
   for (; a !== 0; a <<= 1) {

@@ -1,84 +1,84 @@
 /**
- * The errors of the storage engine, as classes that callers can tell apart.
+ * The error classes of the storage engine.
  *
  * @module
  */
 
 import { DiskError } from "../../world/mod.ts";
 
-/** The log was deleted, or its store is closed. For an append: or the log is sealed. */
+/** The log was deleted, the store is closed, or an append targeted a sealed log. */
 export class LogClosedError extends Error {
-  /** The class's name, also where classes were bundled. */
+  /** The error name. Set explicitly, because bundlers may rename classes. */
   override readonly name = "LogClosedError";
 }
 
-/** A log of that name exists already. */
+/** A log with that name already exists. */
 export class LogExistsError extends Error {
-  /** The class's name, also where classes were bundled. */
+  /** The error name. Set explicitly, because bundlers may rename classes. */
   override readonly name = "LogExistsError";
 }
 
-/** A sync failed or an invariant broke earlier: the store takes no more appends until a restart. */
+/** An earlier sync failed or an invariant was violated. The store rejects all appends until it is restarted. */
 export class StoreFailedError extends Error {
-  /** The class's name, also where classes were bundled. */
+  /** The error name. Set explicitly, because bundlers may rename classes. */
   override readonly name = "StoreFailedError";
 }
 
 const DISK_ADVICE =
-  "Look at the disk, then restart the process; what was acknowledged is recovered from disk.";
-const LOST_FILES_ADVICE = "Stop the process, put the files back, and start it again.";
+  "Check the disk, then restart the process; acknowledged data is recovered from disk.";
+const LOST_FILES_ADVICE = "Stop the process, restore the files, and start it again.";
 /**
- * What to do with a directory that can't be used any more. ⛔ It may be the last copy, so nobody is told to delete or to
- * empty it.
+ * Returns the operator advice for an unusable data directory. ⛔ Never advise deleting or emptying the directory,
+ * because it may be the last copy of the data.
  */
 export function preserveDirectoryAdvice(nodeId?: number): string {
   const remove = nodeId === undefined ? "remove-node" : `remove-node ${nodeId}`;
-  return "Move the data directory aside and keep it: walrus dump prints the messages that are left in it. " +
-    `If other nodes have the data, remove this node (walrus cli ${remove}) and start it with a new directory and ` +
-    "--join: they copy it back.";
+  return "Move the data directory aside and keep it: walrus dump can print the messages that remain in it. " +
+    `If other nodes have replicas, remove this node (walrus cli ${remove}) and start it with a new directory and ` +
+    "--join to replicate the data again.";
 }
 
-/** The error with which a failed store refuses every later append. */
+/** Returns the error with which a failed store rejects all later appends. */
 export function storeFailure(cause: unknown): StoreFailedError {
   if (cause instanceof StoreFailedError) return cause;
   const reason = cause instanceof Error ? cause.message : cause;
   const isLost = cause instanceof DiskError && cause.code === "NotFound";
   const advice = isLost ? LOST_FILES_ADVICE : DISK_ADVICE;
-  return new StoreFailedError(`The store takes no more appends: ${reason} ${advice}`, { cause });
+  return new StoreFailedError(`The log store has failed and rejects appends: ${reason} ${advice}`, { cause });
 }
 
 /**
- * There is no room for this append. Nothing acknowledged is lost, and appends work again once there
- * is room. If the process is killed before that, the refused records may still be on disk.
+ * There is not enough free space for this append. No acknowledged data is lost, and appends succeed again once space
+ * is available. If the process is killed before then, the rejected records may still be on disk.
  */
 export class DiskFullError extends Error {
-  /** The class's name, also where classes were bundled. */
+  /** The error name. Set explicitly, because bundlers may rename classes. */
   override readonly name = "DiskFullError";
 }
 
-/** A record or batch is larger than the store's limit. */
+/** A record or batch exceeds the store's size limit. */
 export class TooLargeError extends Error {
-  /** The class's name, also where classes were bundled. */
+  /** The error name. Set explicitly, because bundlers may rename classes. */
   override readonly name = "TooLargeError";
 }
 
-/** Text with half of a surrogate pair. UTF-8 can't hold it: it would change when it is read back. */
+/** A string contains an unpaired surrogate. UTF-8 cannot encode it, so it would not be read back unchanged. */
 export class IllFormedTextError extends Error {
-  /** The class's name, also where classes were bundled. */
+  /** The error name. Set explicitly, because bundlers may rename classes. */
   override readonly name = "IllFormedTextError";
 }
 
-/** A position or offset that the log does not hold. */
+/** A position or offset is outside the log's range. */
 export class OutOfRangeError extends Error {
-  /** The class's name, also where classes were bundled. */
+  /** The error name. Set explicitly, because bundlers may rename classes. */
   override readonly name = "OutOfRangeError";
 }
 
-/** A frame on disk is corrupt. The error says where. */
+/** A frame on disk is corrupt. The error's fields give its location. */
 export class CorruptionError extends Error {
-  /** The class's name, also where classes were bundled. */
+  /** The error name. Set explicitly, because bundlers may rename classes. */
   override readonly name = "CorruptionError";
-  /** Names the log, the first position that can't be read, and the bad frame's file and place in it. */
+  /** Takes the log name, the first unreadable position, and the file and byte offset of the corrupt frame. */
   constructor(
     readonly log: string,
     readonly position: number,
@@ -86,77 +86,77 @@ export class CorruptionError extends Error {
     readonly fileOffset: number,
   ) {
     super(
-      `Log ${log} can't be read at position ${position}: the frame in ${file} at byte ${fileOffset} is corrupt. ` +
-        `Restore it from a replica or a backup; entries before it are still readable.`,
+      `Failed to read log ${log} at position ${position}: the frame in ${file} at byte ${fileOffset} is corrupt. ` +
+        `Restore it from a replica or a backup; earlier entries are still readable.`,
     );
   }
 }
 
 /**
- * The journal is corrupt, and later records depend on the lost ones. The store can't know which
- * space belongs to which log, so it does not open, and changes nothing.
+ * The journal is corrupt, and later records depend on the lost ones. The store cannot determine which log owns which
+ * space, so it refuses to open and modifies nothing.
  */
 export class CorruptJournalError extends CorruptionError {
-  /** Names the bad frame's file and place in it, and the ways to go on. */
+  /** Takes the journal position, and the file and byte offset of the corrupt frame. */
   constructor(position: number, file: string, fileOffset: number) {
     super("catalog", position, file, fileOffset);
     this.message =
-      `The data directory can't be opened: its journal is corrupt in ${file} at byte ${fileOffset}. ` +
-      `Nothing was changed. ${preserveDirectoryAdvice()} If there are none, a backup may have more.`;
+      `Failed to open the data directory: the journal is corrupt in ${file} at byte ${fileOffset}. ` +
+      `Nothing was changed. ${preserveDirectoryAdvice()} Without replicas, consider restoring a backup.`;
   }
 }
 
-/** The name under which errors and reports list damage of the cold list, in place of a log's name. */
+/** The log name that errors and reports use for corruption in the cold list. */
 export const COLD_LIST_NAME = "cold list";
 
 /** A record of the cold list is corrupt in both copies. The extents of a sealed log are unknown. */
 export class CorruptColdListError extends CorruptionError {
-  /** Names the copies and the record's place in them, and the ways to go on. */
+  /** Takes the file names of the copies, and the byte offset of the record. */
   constructor(files: readonly string[], fileOffset: number) {
     super(COLD_LIST_NAME, 0, files[0]!, fileOffset);
     this.message = `The index of sealed logs is corrupt in both ${files.join(" and ")} at byte ` +
-      `${fileOffset}. Nothing was changed. ${preserveDirectoryAdvice()} If there are none, a backup may have more.`;
+      `${fileOffset}. Nothing was changed. ${preserveDirectoryAdvice()} Without replicas, consider restoring a backup.`;
   }
 }
 
-/** Number of missing files that an error names. */
+/** Maximum number of missing files that an error message lists. */
 const SHOWN_FILES_MAX = 3;
 
 /**
- * Files of the data directory are missing, shorter than they were, or others. Their disk may not be mounted yet, so the store does
- * not open, and changes nothing. When they are back, it has everything.
+ * Files in the data directory are missing, truncated or replaced. Their disk may not be mounted yet, so the store
+ * refuses to open and modifies nothing. No data is lost if the files are restored.
  */
 export class MissingFileError extends Error {
-  /** The class's name, also where classes were bundled. */
+  /** The error name. Set explicitly, because bundlers may rename classes. */
   override readonly name = "MissingFileError";
-  /** `files`: what is wrong with each, as in "data-00000003 is missing". */
+  /** @param files One problem description per file, such as "data-00000003 is missing". */
   constructor(readonly files: readonly string[]) {
     const shown = files.slice(0, SHOWN_FILES_MAX).join(", ");
     const more = files.length > SHOWN_FILES_MAX
       ? `, and ${files.length - SHOWN_FILES_MAX} more`
       : "";
     super(
-      `The data directory can't be opened: ${shown}${more}. Nothing was changed. Bring the files back and start again: ` +
-        `is their disk mounted, and do links to them lead there? Only if they are lost for good: ${preserveDirectoryAdvice()}`,
+      `Failed to open the data directory: ${shown}${more}. Nothing was changed. Restore the files and start again: ` +
+        `check that their disk is mounted and that symbolic links are valid. If they are permanently lost: ${preserveDirectoryAdvice()}`,
     );
   }
 }
 
-/** The data directory gave different bytes when it was read again: the disk can't be trusted. */
+/** Repeated reads of the data directory returned different data, so the disk cannot be trusted. */
 export class UnstableDiskError extends Error {
-  /** The class's name, also where classes were bundled. */
+  /** The error name. Set explicitly, because bundlers may rename classes. */
   override readonly name = "UnstableDiskError";
-  /** `rounds`: how often recovery was tried. */
+  /** @param rounds Number of recovery attempts. */
   constructor(readonly rounds: number) {
     super(
-      `The data directory was read ${rounds} times and its files gave other bytes each time. ` +
-        `Look at the disk; start again from a replica or a backup if it is failing.`,
+      `The data directory was read ${rounds} times and returned different data each time. ` +
+        `Check the disk; if it is failing, restore from a replica or a backup.`,
     );
   }
 }
 
-/** The directory is in use by another process, has a newer format, or holds something else. */
+/** The directory is locked by another process, has a newer format, or is not a Walrus data directory. */
 export class ForeignDirectoryError extends Error {
-  /** The class's name, also where classes were bundled. */
+  /** The error name. Set explicitly, because bundlers may rename classes. */
   override readonly name = "ForeignDirectoryError";
 }

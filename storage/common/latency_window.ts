@@ -1,13 +1,13 @@
 /**
- * How long the latest commits took.
+ * A sliding window of commit latencies.
  *
  * @module
  */
 
-/** Number of commits that are remembered. */
+/** Number of samples in the window. */
 const WINDOW = 1024;
 
-/** The latencies of the latest {@link WINDOW} commits. */
+/** A ring buffer with the latencies of the last {@link WINDOW} commits. */
 export class LatencyWindow {
   readonly #samples = new Float64Array(WINDOW);
   #count = 0;
@@ -16,7 +16,7 @@ export class LatencyWindow {
     this.#samples[this.#count++ % WINDOW] = latencyMs;
   }
 
-  /** The latency in milliseconds that this share of the commits did not exceed; 0 before the first. */
+  /** Returns the given quantile (0 to 1) of the latencies in milliseconds, or 0 if there are no samples. */
   quantileMs(share: number): number {
     const size = Math.min(this.#count, WINDOW);
     if (size === 0) return 0;

@@ -1,25 +1,25 @@
 /**
- * Lists that are filled and emptied all the time.
+ * Reusable lists for hot paths.
  *
  * @module
  */
 
-/** Longer lists give their memory back. */
+/** Lists longer than this release their memory when they are emptied. */
 const RETAINED_LENGTH_MAX = 64;
 
-/** Empties a list that is filled again soon. `length = 0` would free its memory, and the next element allocate it anew. */
+/** Empties a list but retains its capacity. `length = 0` would free the memory, and the next push would reallocate. */
 export function emptyList(list: unknown[]): void {
   if (list.length > RETAINED_LENGTH_MAX) list.length = 0;
   while (list.length > 0) list.pop();
 }
 
-/** A {@link ReusedList} keeps room for so many items. */
+/** Maximum capacity that a {@link ReusedList} retains when it is cleared. */
 const REUSED_LENGTH_MAX = 64 * 1024;
 
-/** A list that keeps its memory also for thousands of items. An array that grows to that leaves twice its size as garbage. */
+/** A list that retains its capacity even for thousands of items. Regrowing an array makes twice its size in garbage. */
 export class ReusedList<Item> {
   length = 0;
-  /** Behind `length` they are `null`. */
+  /** The backing array. Elements at or beyond `length` are `null`. */
   readonly items: (Item | null)[] = [null];
 
   push(item: Item): void {

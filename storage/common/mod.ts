@@ -1,6 +1,6 @@
 /**
- * The basis of the storage engine: its interfaces (`types.ts`), errors, packed records
- * (`record_batch.ts`) and the checksum. Uses `world/` only.
+ * Foundations of the storage engine: its interfaces (`types.ts`), errors, record encoding (`record_batch.ts`) and the
+ * checksum. Uses only `world/`.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Records packed in one buffer. They have this form on the whole way from a socket to the log, to
- * the disk and to replicas, and back, so nothing is allocated per record.
+ * Log records encoded back to back in one buffer. The same encoding is used between sockets, logs, disks and replicas,
+ * so nothing is allocated per record.
  *
  * | bytes | field |
  * | ----- | ----- |
@@ -13,18 +13,19 @@
  * | ----------- | ---- | ------- |
  * | 0 0 | `entry` | a value |
  * | 1 0 | `control` | a value |
- * | 0 1 | `batch` | number of messages (4), largest timestamp so far (8), then a batch as Kafka clients send it |
- * | 0 1 | `blank` | the same, and the number's highest bit is set: it takes offsets, and has no messages |
+ * | 0 1 | `batch` | message count (4), maximum timestamp so far (8), then a Kafka record batch |
+ * | 0 1 | `blank` | like `batch`, with the count's highest bit set: a gap record, which has offsets but no messages |
  *
- * A blank is a batch that only Kafka's clients understand, or a gap: then nothing follows. ⛔ Each offset is in one record.
- * Recovery wants the next frame at exactly the next offset. If a gap had no record, all behind it would look torn, and be cut.
+ * A gap record either wraps a batch that only Kafka clients can interpret, or ends after the timestamp.
+ * ⛔ Every offset must belong to a record. Recovery expects each frame to start at exactly the next offset, so it would
+ * treat everything after an unrecorded gap as a torn write and truncate it.
  *
- * Timestamps are signed milliseconds since 1970. The largest one of the segment, up to and including the record, rises
- * from record to record, so that a time can be looked up by a binary search.
+ * Timestamps are signed milliseconds since the Unix epoch. Each record stores the segment's maximum timestamp up to and
+ * including itself. That value never decreases, which allows a binary search by time.
  *
- * **Positions and offsets count messages, not records**: a `batch` takes as many as it has messages.
- * ⛔ It is never divided. So a position may be inside a record, and whoever goes `n` positions ahead calls
- * {@link splitRecords}.
+ * **Positions and offsets count messages, not records**: a `batch` occupies one of each per message.
+ * ⛔ A record is never split, so a position may fall inside a record. Use {@link splitRecords} to advance by `n`
+ * positions.
  *
  * @module
  */
@@ -41,66 +42,66 @@ import {
   wrapU32,
 } from "../../world/mod.ts";
 
-/** Bytes before each payload. */
+/** Size of the header before each payload, in bytes. */
 export const RECORD_HEADER_BYTES = 4;
-/** The most messages in a record. */
+/** Maximum number of messages in a record. */
 export const BATCH_MESSAGES_MAX: number = 2 ** 19;
 /**
- * The most positions in a frame or a journal record. ⛔ Their counts have 32 bits, and no limit of bytes
- * implies this one: 128 KiB of gap records take 2^32 positions.
+ * Maximum number of positions in a frame or journal record. ⛔ Their count fields have 32 bits, and no size limit
+ * implies this one: 128 KiB of gap records can span 2^32 positions.
  */
 export const FRAME_POSITIONS_MAX: number = 2 ** 31;
 const LENGTH_MASK = 0x3fffffff;
-/** Set in a record's number of messages when it has none. */
+/** Flag in the message count that marks a gap record. */
 const BLANK_BIT = 0x80000000;
 const KIND_SHIFT = 30;
 const MESSAGES_BYTES = 4;
 const TIMESTAMP_BYTES = 8;
-/** Bytes before the batch in its record. */
+/** Size of the fields that precede the Kafka batch in its record, in bytes. */
 const BATCH_PREFIX_BYTES = MESSAGES_BYTES + TIMESTAMP_BYTES;
-/** The timestamp of a record that has none. */
+/** Sentinel for a record without a timestamp. */
 const NO_TIMESTAMP = -1;
 
-/** The kinds as they are in a length word. */
+/** Record kinds, as encoded in the length word. */
 enum Kind {
   Entry,
   Batch,
   Control,
 }
 
-/** The first 4 bytes of a record. */
+/** Encodes the 4-byte header of a record. */
 function lengthWord(lengthBytes: number, kind: Kind): number {
-  assertLocal(lengthBytes <= LENGTH_MASK, "a record is shorter than 1 GiB");
+  assertLocal(lengthBytes <= LENGTH_MASK, "a record must be smaller than 1 GiB");
   return wrapU32(lengthBytes | kind << KIND_SHIFT);
 }
 
-/** The first 4 bytes of a control record with a payload of this length. */
+/** Encodes the 4-byte header of a control record with the given payload length. */
 export function controlLengthWord(lengthBytes: number): number {
   return lengthWord(lengthBytes, Kind.Control);
 }
 
-/** Adjacent packed records. A view: it does not own `bytes`. */
+/** A view of consecutive encoded log records. It does not own `bytes`. */
 export interface RecordBatch {
-  /** Exactly the packed records. */
+  /** The encoded records, with no leading or trailing bytes. */
   readonly bytes: Uint8Array;
-  /** Number of positions that they take: one for each message and each control record. */
+  /** Number of positions: one per message and one per control record. */
   readonly count: number;
-  /** Number of offsets that they take: one for each message. */
+  /** Number of offsets: one per message. */
   readonly entryCount: number;
 }
 
-/** What the record of a batch says besides it. */
+/** The fields that precede a Kafka batch in its log record. */
 export interface BatchLocation {
   readonly messages: number;
   readonly timestampMs: number;
   readonly isBlank?: boolean;
 }
 
-/** Packs records into a buffer that grows and is reused after `clear`. */
+/** Encodes records into a growable buffer that is reused after `clear`. */
 export class RecordBatchBuilder implements RecordBatch {
   #buffer: Uint8Array;
   #view: DataView;
-  /** The last view of the buffer: often the next records have the same length. */
+  /** The last view returned by `bytes`. It is cached, because successive batches often have the same length. */
   #bytes: Uint8Array | null = null;
   #length = 0;
   #count = 0;
@@ -125,12 +126,12 @@ export class RecordBatchBuilder implements RecordBatch {
   get lengthBytes(): number {
     return this.#length;
   }
-  /** Bytes that fit without growing the buffer. */
+  /** Number of bytes that fit without growing the buffer. */
   get capacityBytes(): number {
     return this.#buffer.length;
   }
 
-  /** Copies one record without a timestamp, `source[start, end)`, to the end. */
+  /** Appends a copy of `source[start, end)` as one record without a timestamp. */
   add(
     source: Uint8Array,
     start = 0,
@@ -156,11 +157,11 @@ export class RecordBatchBuilder implements RecordBatch {
   }
 
   /**
-   * Copies a Kafka batch to the end.
+   * Appends a copy of a Kafka batch.
    *
-   * @param batch.messages Number of messages in it, 1 to {@link BATCH_MESSAGES_MAX}.
-   * @param batch.isBlank It has no messages, and takes so many offsets. Without bytes it is a gap.
-   * @param batch.timestampMs The largest timestamp of the segment up to and including this batch.
+   * @param batch.messages Number of messages, from 1 to {@link BATCH_MESSAGES_MAX}.
+   * @param batch.isBlank Write a gap record, which occupies `messages` offsets. `source` may then be empty.
+   * @param batch.timestampMs The segment's maximum timestamp up to and including this batch.
    */
   addBatch(source: Uint8Array, batch: BatchLocation): void {
     const at = this.beginBatch(source.length);
@@ -168,7 +169,7 @@ export class RecordBatchBuilder implements RecordBatch {
     this.endBatch(at + source.length, batch);
   }
 
-  /** For a batch that the caller writes: makes room, and returns where it begins in {@link buffer}. */
+  /** Reserves space for a batch that the caller writes in place, and returns its start index in {@link buffer}. */
   beginBatch(lengthBytesMax: number): number {
     const at = this.#length + RECORD_HEADER_BYTES + BATCH_PREFIX_BYTES;
     const next = at + lengthBytesMax;
@@ -176,11 +177,11 @@ export class RecordBatchBuilder implements RecordBatch {
     return at;
   }
 
-  /** Adds the batch that was written up to `end` in {@link buffer}. */
+  /** Completes the batch that the caller wrote to {@link buffer}, up to index `end`. */
   endBatch(end: number, { isBlank, messages, timestampMs }: BatchLocation): void {
     assertLocal(
       messages > 0 && messages <= BATCH_MESSAGES_MAX,
-      "a record has a message, and not too many",
+      "the message count of a record must be in range",
     );
     const at = this.#length + RECORD_HEADER_BYTES;
     const length = end - at;
@@ -192,12 +193,12 @@ export class RecordBatchBuilder implements RecordBatch {
     this.#entryCount += messages;
   }
 
-  /** ⚠ It is another one after a call that makes it grow. */
+  /** The backing buffer. ⚠ It is replaced whenever the builder grows. */
   get buffer(): Uint8Array {
     return this.#buffer;
   }
 
-  /** Copies `count` entries that are already packed, `source[start, end)`, to the end. */
+  /** Appends a copy of `count` already encoded entries from `source[start, end)`. */
   addPacked(source: Uint8Array, start: number, end: number, count: number): void {
     const next = this.#length + end - start;
     if (next > this.#buffer.length) this.#grow(next);
@@ -207,13 +208,13 @@ export class RecordBatchBuilder implements RecordBatch {
     this.#entryCount += count;
   }
 
-  /** Removes the records and keeps the buffer. */
+  /** Removes all records, but retains the buffer. */
   clear(): void {
     this.#length = 0;
     this.#count = this.#entryCount = 0;
   }
 
-  /** A batch that owns a copy of the bytes. */
+  /** Returns a batch that owns a copy of the bytes. */
   copy(): RecordBatch {
     return {
       bytes: this.#buffer.slice(0, this.#length),
@@ -231,7 +232,7 @@ export class RecordBatchBuilder implements RecordBatch {
   }
 }
 
-/** A batch of one record. */
+/** Returns a batch that contains one record. */
 export function batchOf(
   payload: Uint8Array,
   kind: "entry" | "control" = "entry",
@@ -242,43 +243,43 @@ export function batchOf(
   return { bytes, count, entryCount };
 }
 
-/** Iterates over packed records without allocating: `while (reader.next()) use(reader.start, reader.end)`. */
+/** Iterates over encoded records without allocating: `while (reader.next()) use(reader.start, reader.end)`. */
 export class RecordReader {
   readonly bytes: Uint8Array;
-  /** Where the current record's header starts in `bytes`. */
+  /** Index of the current record's header in `bytes`. */
   recordStart = 0;
-  /** Where its value starts: for a batch the Kafka batch. */
+  /** Start index of the current value. For a batch record, the value is the Kafka batch. */
   start = 0;
-  /** Where it ends, and the next record's header starts. */
+  /** End index of the current record, where the next header starts. */
   end = 0;
   isControl = false;
   isBatch = false;
-  /** It takes offsets, and has no messages. */
+  /** Whether the current record is a gap record, which has offsets but no messages. */
   isBlank = false;
-  /** Number of positions that the current record takes: its number of messages, 1 for others. */
+  /** Number of positions in the current record: the message count of a batch or gap record, otherwise 1. */
   positions = 0;
 
-  /** It makes no `DataView`: that would cost more than to read a short batch. */
+  /** Avoids a `DataView`, which costs more to create than reading a small batch. */
   constructor(bytes: Uint8Array) {
     this.bytes = bytes;
   }
 
-  /** Moves to the next record; false at the end. The bytes were checked before: a bad length is a bug. */
+  /** Advances to the next record, or returns false at the end. The bytes must already have been validated. */
   next(): boolean {
     const at = this.end;
     if (at === this.bytes.length) return false;
-    assertLocal(at + RECORD_HEADER_BYTES <= this.bytes.length, "a record header is whole");
+    assertLocal(at + RECORD_HEADER_BYTES <= this.bytes.length, "truncated record header");
     const word = getU32(this.bytes, at);
     const kind = word >>> KIND_SHIFT;
     this.recordStart = at;
     this.start = at + RECORD_HEADER_BYTES;
     this.end = this.start + (word & LENGTH_MASK);
-    assertLocal(this.end <= this.bytes.length, "a record is whole");
+    assertLocal(this.end <= this.bytes.length, "truncated record");
     this.isControl = kind === Kind.Control;
     this.isBatch = this.isBlank = false;
     this.positions = 1;
     if (kind !== Kind.Batch) return true;
-    assertLocal(this.start + BATCH_PREFIX_BYTES <= this.end, "a batch's record has its prefix");
+    assertLocal(this.start + BATCH_PREFIX_BYTES <= this.end, "truncated batch prefix");
     const messages = getU32(this.bytes, this.start);
     this.isBlank = messages >= BLANK_BIT;
     this.isBatch = !this.isBlank;
@@ -287,27 +288,27 @@ export class RecordReader {
     return true;
   }
 
-  /** Number of offsets that the current record takes. */
+  /** Number of offsets in the current record. */
   get offsets(): number {
     return this.isControl ? 0 : this.positions;
   }
 
-  /** For a batch or blank: the largest timestamp of the segment up to its end. -1 for others. */
+  /** The segment's maximum timestamp up to the end of this batch or gap record. -1 for other records. */
   get largestTimestampMs(): number {
     if (!this.isBatch && !this.isBlank) return NO_TIMESTAMP;
     const at = this.start - TIMESTAMP_BYTES;
     return joinHalves(getU32(this.bytes, at), wrapInt32(getU32(this.bytes, at + 4)));
   }
   set largestTimestampMs(timestampMs: number) {
-    assertLocal(this.isBatch, "the record has a timestamp");
+    assertLocal(this.isBatch, "the record must be a batch");
     const at = this.start - TIMESTAMP_BYTES;
     putU32(this.bytes, at, wrapU32(timestampMs));
     putU32(this.bytes, at + 4, wrapU32(asInt32(Math.floor(timestampMs / 2 ** 32))));
   }
 
-  /** Turns the current batch into a blank, in the bytes. */
+  /** Converts the current batch to a gap record, in place. */
   blankMessages(): void {
-    assertLocal(this.isBatch, "the record has messages");
+    assertLocal(this.isBatch, "the record must be a batch");
     putU32(this.bytes, this.start - BATCH_PREFIX_BYTES, this.positions + BLANK_BIT);
     this.isBatch = false;
     this.isBlank = true;
@@ -319,22 +320,22 @@ export class RecordReader {
   }
 }
 
-/** What packed records take. */
+/** Totals for a sequence of encoded records. */
 export interface RecordCounts {
   /** See {@link RecordBatch}. */
   count: number;
   entryCount: number;
-  /** Bytes of the values, control records and batches alone. */
+  /** Size of the values, control records and Kafka batches, excluding headers. */
   payloadBytes: number;
 }
 
-/** Counts packed records. `null` if the bytes are not a whole number of records, as far as their headers say. */
+/** Counts encoded records. Returns `null` if a header is invalid or the last record is incomplete. */
 export function countRecords(bytes: Uint8Array): RecordCounts | null {
   const counts = { count: 0, entryCount: 0, payloadBytes: 0 };
   return countInto(counts, bytes) ? counts : null;
 }
 
-/** The same with a result that the compiler needn't allocate. */
+/** Implements {@link countRecords}. The caller passes the result object, so that V8 can avoid allocating it. */
 function countInto(counts: RecordCounts, bytes: Uint8Array): boolean {
   let at = 0, count = 0, entryCount = 0, payloadBytes = 0;
   while (at < bytes.length) {
@@ -360,7 +361,7 @@ function countInto(counts: RecordCounts, bytes: Uint8Array): boolean {
   return true;
 }
 
-/** Whether any record is neither a control record nor a blank. */
+/** Returns whether any record is neither a control record nor a gap record. */
 export function hasMessages({ bytes, entryCount }: RecordBatch): boolean {
   if (entryCount === 0) return false;
   const reader = new RecordReader(bytes);
@@ -368,7 +369,7 @@ export function hasMessages({ bytes, entryCount }: RecordBatch): boolean {
   return false;
 }
 
-/** Payload bytes of a batch; `null` if it doesn't take what it says. */
+/** Returns the payload size of a batch, or `null` if its bytes are malformed or do not match its counts. */
 export function payloadBytesOf({ bytes, count, entryCount }: RecordBatch): number | null {
   const counted = { count: 0, entryCount: 0, payloadBytes: 0 };
   const isRight = countInto(counted, bytes) && counted.count === count &&
@@ -377,9 +378,9 @@ export function payloadBytesOf({ bytes, count, entryCount }: RecordBatch): numbe
 }
 
 /**
- * Splits packed records before the record at `positions`. The parts are views.
+ * Splits encoded records after the first `positions` positions. Both halves are views.
  *
- * ⛔ A record is never divided: that one begins there is up to the caller.
+ * ⛔ A record is never split. The caller must ensure that `positions` is on a record boundary.
  */
 export function splitRecords(
   records: RecordBatch,
@@ -394,7 +395,7 @@ export function splitRecords(
     at += reader.positions;
     offsets += reader.offsets;
   }
-  assertLocal(at === positions, "records are split between two of them");
+  assertLocal(at === positions, "the split must be on a record boundary");
   return {
     before: { bytes: bytes.subarray(0, reader.end), count: at, entryCount: offsets },
     after: {
@@ -405,7 +406,7 @@ export function splitRecords(
   };
 }
 
-/** Not a single record. */
+/** An empty batch. */
 export const NO_RECORDS: RecordBatch = Object.freeze({
   bytes: new Uint8Array(0),
   count: 0,

@@ -38,7 +38,7 @@ function build(records: readonly Described[]): RecordBatchBuilder {
   return builder;
 }
 
-function positionsOf({ kind, messages }: Described): number {
+function fetchOffsets({ kind, messages }: Described): number {
   return kind === "batch" || kind === "blank" ? messages : 1;
 }
 
@@ -47,13 +47,13 @@ function sumOf(records: readonly Described[], of: (record: Described) => number)
 }
 
 function offsetsOf(record: Described): number {
-  return record.kind === "control" ? 0 : positionsOf(record);
+  return record.kind === "control" ? 0 : fetchOffsets(record);
 }
 
 Deno.test("RecordReader gives back what RecordBatchBuilder packed, and all count the same", () => {
   fc.assert(fc.property(RECORDS, (records) => {
     const batch = build(records);
-    const count = sumOf(records, positionsOf);
+    const count = sumOf(records, fetchOffsets);
     const entryCount = sumOf(records, offsetsOf);
     const payloadBytes = sumOf(records, ({ value }) => value.length);
     assert.deepEqual(countRecords(batch.bytes), { count, entryCount, payloadBytes });
@@ -69,7 +69,7 @@ Deno.test("RecordReader gives back what RecordBatchBuilder packed, and all count
       assert.deepEqual(reader.payload().slice(), value);
       const { isBatch, isBlank, isControl, positions, recordStart } = reader;
       const found = isControl ? "control" : isBatch ? "batch" : isBlank ? "blank" : "entry";
-      assert.deepEqual([found, positions, recordStart], [kind, positionsOf(record), end]);
+      assert.deepEqual([found, positions, recordStart], [kind, fetchOffsets(record), end]);
       assert.equal(reader.offsets, offsetsOf(record));
       assert.equal(reader.largestTimestampMs, isBatch || isBlank ? timestampMs : -1);
     }
@@ -90,7 +90,7 @@ Deno.test("splitRecords() splits between any two records and never inside a batc
     const index = Math.min(seed, records.length);
     const first = records.slice(0, index);
     const rest = records.slice(index);
-    const { before, after } = splitRecords(batch, sumOf(first, positionsOf));
+    const { before, after } = splitRecords(batch, sumOf(first, fetchOffsets));
     for (const [part, wanted] of [[before, first], [after, rest]] as const) {
       const { bytes, count, entryCount } = build(wanted);
       assert.deepEqual({ ...part, bytes: [...part.bytes] }, {
@@ -100,8 +100,8 @@ Deno.test("splitRecords() splits between any two records and never inside a batc
       });
     }
     const next = rest[0];
-    if (next === undefined || positionsOf(next) === 1) return;
-    assert.throws(() => splitRecords(batch, sumOf(first, positionsOf) + 1), /between two/);
+    if (next === undefined || fetchOffsets(next) === 1) return;
+    assert.throws(() => splitRecords(batch, sumOf(first, fetchOffsets) + 1), /between two/);
   }));
 });
 

@@ -1,5 +1,5 @@
 /**
- * What the storage engine promises to the parts above it: raft, the server and the library.
+ * The interfaces that the storage engine provides to Raft, the server and the library.
  *
  * @module
  */
@@ -7,66 +7,66 @@
 import type { RecordBatch } from "./record_batch.ts";
 
 /**
- * When an append resolves. `each`: after a sync that covers it. `{ ms }`: after the write; a sync
- * follows at least every `ms` milliseconds. `none`: after the write.
+ * Controls when an append resolves. `each`: after an fsync that covers it. `{ ms }`: after the write, with an fsync at
+ * least every `ms` milliseconds. `none`: after the write.
  */
 export type Durability = "each" | "none" | { ms: number };
 
-/** Adjacent records that were read, and their place in the log. */
+/** Consecutive records returned by a read, and their position in the log. */
 export interface ReadResult extends RecordBatch {
-  /** Position of the first record. Before the wanted position if that is inside a batch. */
+  /** Position of the first record. It precedes the requested position if that is inside a batch. */
   readonly firstPosition: number;
-  /** Offset of the first message among them. */
+  /** Offset of the first message. */
   readonly firstOffset: number;
-  /** With `wholeFrames`: the last batch is not complete; its other frames follow. */
+  /** With `wholeFrames`: whether the result ends inside a multi-frame append. */
   readonly isContinued: boolean;
-  /** It has reached no limit, and more is written. But that is in another place on the disk, and takes another read. */
+  /** Whether the read stopped before any limit because the next records are elsewhere on disk and need another read. */
   readonly isCutShort?: boolean;
 }
 
-/** Bounds of a read. It returns at least one record if there is one, even if that exceeds `maxBytes`. */
+/** Limits of a read. A read returns at least one record if there is any, even if it exceeds `maxBytes`. */
 export interface ReadLimits {
   maxBytes: number;
-  /** Number of positions. */
+  /** Maximum number of positions. */
   maxRecords?: number;
   /**
-   * Return only whole frames, except at `maxRecords` or the log's end. The result then ends where an
-   * append ended, unless `isContinued` is set. A first frame larger than `maxBytes` is still returned.
+   * Return only complete frames, except at `maxRecords` or the end of the log. The result then ends on an append
+   * boundary, unless `isContinued` is set. The first frame is returned even if it exceeds `maxBytes`.
    */
   wholeFrames?: boolean;
   /**
-   * Memory that the read may use: the result may be a view of it. New memory is expensive when it is
-   * large, because the system zeroes it and takes it back each time.
+   * A buffer that the read may use; the result may be a view of it. Large allocations are expensive, because the kernel
+   * zeroes and reclaims the pages each time.
    */
   window?: Uint8Array;
   /**
-   * Treat what the device can't read as corrupt: from then on it is part of the log's `damage`. For
-   * callers that repair it, and have seen that the error lasts.
+   * Treat unreadable sectors as corrupt, and add them to the log's `damage`. For callers that repair the log and have
+   * confirmed that the I/O error is persistent.
    */
   treatsLostAsCorrupt?: boolean;
 }
 
-/** Fills `into` from a data file, as far as that goes, and returns how many bytes that were. */
+/** Reads from a data file until `into` is full or the file ends, and returns the number of bytes read. */
 export type ReadFile = (
   name: string,
   range: { fileOffset: number; into: Uint8Array },
 ) => Promise<number>;
 
-/** Where adjacent records of a log are in one extent. Plain data, for `readFrames()` in any thread. */
+/** The location of consecutive records within one extent. Plain data, so that any thread can call `readFrames()`. */
 export interface LocatedFrames {
-  /** Positions. */
+  /** The range of positions, `[from, to)`. */
   readonly from: number;
   readonly to: number;
-  /** An estimate of what these records take. */
+  /** Estimated size of the records. */
   readonly lengthBytes: number;
   readonly fileName: string;
-  /** Where the extent begins in the file. */
+  /** File offset of the extent. */
   readonly start: number;
-  /** A frame that begins at or before `from`, and its place in the extent. All frames end at or before `endLocation`. */
+  /** A frame that starts at or before `from`, and its location in the extent. No frame ends after `endLocation`. */
   readonly at: { position: number; offset: number; payload: number };
   readonly place: number;
   readonly endLocation: number;
-  /** What each of the frames must have: see `layout/frame.ts`. */
+  /** The values that every frame must match. See `layout/frame.ts`. */
   readonly logId: number;
   readonly journalEpoch: number;
   readonly generation: number;
@@ -74,133 +74,132 @@ export interface LocatedFrames {
 }
 
 /**
- * Who waits for an append, from the log up to a client's session: `Promise.withResolvers()`, or an object that does without
- * a promise. One of these is called, once, and never before the append has returned.
+ * Receives the outcome of an append, at any layer from the log to a client session. It is either
+ * `Promise.withResolvers()` or an object that avoids the promise. Exactly one method is called, once, and only after
+ * the append call has returned.
  *
- * ⛔ For a log, `resolve` is called in the middle of the store's work, for one append after the other. It may append again,
- * and must not throw. `reject` is called when the log has taken its records back.
+ * ⛔ A log calls `resolve` synchronously within a commit cycle, in append order. It may append again, but must not
+ * throw. The log calls `reject` after it has rolled back the records.
  */
 export interface AppendWaiter {
-  /** The batch is as durable as the log's mode says. `first`: where it begins. In a log, that is a position. */
+  /** The batch meets the log's durability mode. `first` is the start of the batch, which for a log is a position. */
   resolve(first: number): void;
   reject(error: unknown): void;
 }
 
 /**
- * One named log. *Positions* count messages and control records, *offsets* count messages only. Both start
- * at 0 and have no gaps. `startPosition ≤ durablePosition ≤ endPosition`. ⛔ A batch, which is one record with
- * many messages, is never divided: a cut or a trim inside one happens before it.
+ * A named log. *Positions* count messages and control records; *offsets* count only messages. Both start at 0 and are
+ * contiguous. `startPosition ≤ durablePosition ≤ endPosition`. ⛔ A batch is one record with many messages, and is never
+ * split: a truncation or trim inside a batch is rounded down to its start.
  */
 export interface Log {
   readonly name: string;
-  /** The first record that still exists. Grows with `trimHead`. */
+  /** Position of the first retained record. `trimHead` advances it. */
   readonly startPosition: number;
   readonly startOffset: number;
-  /** One past the last accepted record. Grows within `append`, before any I/O. */
+  /** One past the last accepted record. `append` advances it synchronously, before any I/O. */
   readonly endPosition: number;
   readonly endOffset: number;
-  /** One past the last record that is synced to disk (in modes other than `each`: see `sync`). */
+  /** One past the last record that is synced to disk. For modes other than `each`, see {@link sync}. */
   readonly durablePosition: number;
   readonly durableOffset: number;
-  /** Payload bytes between start and end, for display and limits. */
+  /** Payload bytes between start and end. Used for reporting and limits. */
   readonly payloadBytes: number;
-  /** Positions that can't be read because a frame is corrupt. Empty in a healthy log. */
+  /** Ranges that are unreadable because of corrupt frames. Empty in a healthy log. */
   readonly damage: readonly CorruptRange[];
   /**
-   * False if acknowledged records may be missing. That is so after an unclean stop in a mode other than
-   * `each` (unless the boot id shows that only the process died), and after damage was found. See
-   * "Certain" in spec/DESIGN.md §6.
+   * False if acknowledged records may be missing: after corruption was detected, or after an unclean shutdown in a mode
+   * other than `each` (unless the boot id shows that only the process crashed). See "uncertain replica" in
+   * docs/internals/replication.md.
    */
   readonly certain: boolean;
   /** See {@link seal}. */
   readonly isSealed: boolean;
 
   /**
-   * Appends all records of the batch, or none. Resolves with the position of the first when they are as
-   * durable as the log's mode says. `endPosition` has grown when the call returns, and the bytes have
-   * been copied. Records are stored, and promises resolve, in the order of the calls.
+   * Appends the batch atomically. Resolves with the position of its first record once the batch meets the log's
+   * durability mode. The call copies the bytes and advances `endPosition` before it returns. Records are stored, and
+   * promises resolve, in call order.
    *
-   * The call accepts the batch even if many bytes wait already. Check `LogStore.backlogged` first, and
-   * wait for `LogStore.drained()`.
+   * This method applies no backpressure. Check `LogStore.backlogged` first, and wait for `LogStore.drained()`.
    *
-   * @throws {LogClosedError | StoreFailedError | DiskFullError | TooLargeError} as rejections. When the
-   * disk is full, all appends of this log that were accepted and are not durable yet are rejected too,
-   * and `endPosition` goes back to `durablePosition`.
+   * @throws {LogClosedError | StoreFailedError | DiskFullError | TooLargeError} as rejections. When the disk is full,
+   * all of this log's appends that are not yet durable are also rejected, and `endPosition` is rolled back to
+   * `durablePosition`.
    */
   append(batch: RecordBatch): Promise<number>;
-  /** The same without a promise, for those who append to thousands of logs at a time. */
+  /** Like {@link append}, but without allocating a promise. For callers that append to thousands of logs. */
   appendFor(waiter: AppendWaiter, batch: RecordBatch): void;
   /**
-   * Reads records of all kinds from `position` on, up to what was written. An append that has not
-   * resolved may or may not be included: callers limit reads to what they know is committed.
+   * Reads written records of all kinds, starting at `position`. An unresolved append may or may not be included, so
+   * callers must limit reads to committed records.
    *
    * @throws {OutOfRangeError | CorruptionError}
    */
   read(position: number, limits: ReadLimits): Promise<ReadResult>;
   /**
-   * The same from the message with that offset on, which must be written. Costs no more than `read`. The message's position
-   * is as far from `firstPosition` as `offset` from `firstOffset`.
+   * Like {@link read}, and at the same cost, but starts at a message offset, which must already be written. The
+   * position of that message is `firstPosition + (offset - firstOffset)`.
    *
    * @throws {OutOfRangeError | CorruptionError}
    */
   readFromOffset(offset: number, limits: ReadLimits): Promise<ReadResult>;
   /**
-   * Says where the records from `from` on are, up to `to` or the end of their extent. `null`: only `read` can get them.
+   * Locates the records from `from` up to `to` or the end of their extent. Returns `null` if only `read` can get them.
    *
    * @throws {OutOfRangeError | CorruptionError}
    */
   locate(from: number, to: number): Promise<LocatedFrames | null>;
   /**
-   * The last control record, or `null` if there is none. An owner that keeps its state in control
-   * records finds it again this way. Costs one read, not a scan: the store knows the last frame that
-   * has one.
+   * Returns the last control record, or `null` if there is none. Owners that persist state in control records use it to
+   * recover that state. It costs one read, because the store tracks the last frame that contains a control record.
    */
   lastControl(): Promise<{ position: number; payload: Uint8Array } | null>;
-  /** Removes everything from `position` on, durably. Waits for appends in flight. */
+  /** Durably removes all records at or after `position`. Waits for in-flight appends. */
   truncateTail(position: number): Promise<void>;
-  /** Frees what is before `position` (whole extents only), durably. */
+  /** Durably frees the extents that lie entirely before `position`. */
   trimHead(position: number): Promise<void>;
-  /** Resolves when everything accepted so far is synced, in every mode. */
+  /** Resolves when all records accepted so far are synced, regardless of the durability mode. */
   sync(): Promise<void>;
   /**
-   * Like `sync`, and all these records are in the log's extents. Reads then decode the frames that last. Until then
-   * they may return the journal's copy in memory. ⛔ Call it before you verify a log that replaces other data.
+   * Like `sync`, but also waits until the records are in the log's extents. Until then, reads may be served from the
+   * in-memory copy of journaled records. ⛔ Call it before verifying a log that replaces other data.
    *
    * @throws {DiskFullError | LogClosedError | StoreFailedError}
    */
   syncToExtents(): Promise<void>;
   /**
-   * Declares the log complete. It refuses appends with a `LogClosedError`, until `truncateTail` removes records. The store
-   * then frees its unused space, and moves it from memory and checkpoints to the cold list. That needs regular calls of
-   * `LogStore.erase`. ⚠ Until then a restart forgets the seal, so call it again if `isSealed` is false.
+   * Marks the log as complete. Appends then fail with `LogClosedError` until `truncateTail` removes records. During
+   * later calls of `LogStore.erase`, the store frees the log's unused space and moves the log to the cold list.
+   * ⚠ The seal is not persistent until then. After a restart, call this again if `isSealed` is false.
    */
   seal(): void;
 }
 
-/** Positions that can't be read because a frame is corrupt. */
+/** A range of positions that is unreadable because a frame is corrupt. */
 export interface CorruptRange {
   firstPosition: number;
-  /** One past the last. */
+  /** Exclusive end of the range. */
   endPosition: number;
   file: string;
   fileOffset: number;
 }
 
-/** What recovery found. */
+/** The outcome of recovery. */
 export interface RecoveryReport {
-  /** The last process marked the directory as clean. */
+  /** Whether the previous process shut down cleanly. */
   clean: boolean;
-  /** It did not, and the machine may have stopped too: written but unsynced records may be gone. */
+  /** Whether the shutdown was unclean and the host may also have stopped, so that unsynced records may be lost. */
   powerMayHaveFailed: boolean;
-  /** The default durability of the last process. This one may have another. */
+  /** The default durability of the previous process, which may differ from the current one. */
   durability: Durability;
   logs: number;
   bytes: number;
   bytesScanned: number;
-  /** After an unclean stop: bytes that no sync was known to cover, so they were written and synced again. */
+  /** Bytes that were rewritten and synced after an unclean shutdown, because no sync was known to cover them. */
   bytesWrittenBack: number;
   durationMs: number;
-  /** Torn tails that were cut: nothing valid of the log followed. */
+  /** Torn writes that were truncated. No valid frame of the log followed them. */
   torn: { log: string; position: number; file: string; fileOffset: number }[];
   damaged: ({ log: string } & CorruptRange)[];
 }
@@ -212,77 +211,80 @@ export interface StoreStats {
   payloadBytes: number;
   commits: number;
   syncs: number;
-  /** Bytes of files on disk, without holes, and without the freed space that the next `erase` returns. */
+  /** Size of the files on disk, excluding holes and the freed space that the next `erase` releases. */
   fileBytes: number;
   /** See `LogStore.unusedBytes`. */
   unusedBytes: number;
   files: number;
-  /** Sealed logs that are in the cold list. */
+  /** Number of sealed logs in the cold list. */
   coldLogs: number;
   /** Size of the newest checkpoint. */
   checkpointBytes: number;
-  /** The id that the next log gets. See `WRITABLE_LOG_ID_MAX`. */
+  /** The id of the next log to be created. See `WRITABLE_LOG_ID_MAX`. */
   nextLogId: number;
-  /** Bytes that wait for a commit. */
+  /** Bytes waiting to be committed. */
   pendingBytes: number;
-  /** How long write and sync took in the latest commits, in milliseconds. */
+  /** Write and sync latency of recent commits, in milliseconds. */
   commitLatencyMsP50: number;
   commitLatencyMsP99: number;
 }
 
-/** Options of one log. */
+/** Per-log options. */
 export interface LogOptions {
-  /** The store's if absent. */
+  /** Defaults to the store's durability. */
   durability?: Durability;
 }
 
-/** Many logs in shared files with one commit cycle. Made by `openLogStore()`. */
+/** A set of logs that share data files and a group commit. Created by `openLogStore()`. */
 export interface LogStore {
   readonly recovery: RecoveryReport;
   readonly stats: StoreStats;
-  /** The part of `stats.fileBytes` that no log uses, bytes. */
+  /** The part of `stats.fileBytes` that no log uses, in bytes. */
   readonly unusedBytes: number;
-  /** Set after a sync failed or an invariant broke. Every later append is refused with it. */
+  /** Set after a failed sync or a violated invariant. All later appends are rejected with this error. */
   readonly failure: Error | null;
-  /** More bytes wait for a commit than the limit allows. Wait for `drained()` before the next append. */
+  /** Whether the uncommitted bytes exceed the limit. If so, wait for `drained()` before the next append. */
   readonly backlogged: boolean;
   drained(): Promise<void>;
   /** Resolves when `failure` is set. */
   readonly failed: Promise<Error>;
-  /** Called when the disk hasn't finished a commit for more than a second. `resumed` resolves when it has. */
+  /** Called when a commit has been in flight for more than a second. `resumed` resolves when it completes. */
   onStalled: ((resumed: Promise<void>) => void) | null;
-  /** Calls `listener` for each checkpoint that begins. The store handles a failure itself: it keeps its journal. */
+  /** Calls `listener` when a checkpoint starts. If the checkpoint fails, the store retains its journal. */
   observeCheckpoints(listener: (writing: Promise<void>) => void): void;
-  /** The same for changes of the cold list. After a failure the checkpoints keep the sealed logs. */
+  /** Calls `listener` when a cold list write starts. If the write fails, the sealed logs stay in the checkpoint. */
   observeColdList(listener: (writing: Promise<void>) => void): void;
 
-  /** For `readFrames()` in the store's own thread. */
+  /** The file reader for `readFrames()` on the store's own thread. */
   readonly readFile: ReadFile;
   get(name: string): Log | undefined;
   /**
-   * Creates a log and returns it at once. Its name has 1 to 600 bytes of UTF-8. It is durable after its
-   * first append or `sync`. @throws {LogExistsError} @throws {TooLargeError} @throws {IllFormedTextError}
-   * @throws {DiskFullError} if no log id is left.
+   * Creates a log synchronously. It is durable after its first append or `sync`.
+   *
+   * @param name 1 to 600 bytes of UTF-8.
+   * @throws {LogExistsError | TooLargeError | IllFormedTextError}
+   * @throws {DiskFullError} if the log ids are exhausted.
    */
   create(name: string, options?: LogOptions): Log;
-  /** All logs, in order of creation. */
+  /** Returns all logs in creation order. */
   list(): Log[];
   /**
-   * Removes the log and frees its space, durably. After a {@link DiskFullError} the log is gone for this
-   * process, but may exist again after a crash. Call it again when there is room.
+   * Durably deletes the log and frees its space. After a {@link DiskFullError}, the log is deleted in memory but may
+   * reappear after a crash. Retry when there is free space.
    *
    * @throws {DiskFullError}
    */
   delete(name: string): Promise<void>;
   /**
-   * Removes deleted data from the files, durably, and returns freed space to the file system. It covers the logs that were
-   * deleted or cut before the call, also by earlier processes, and the extents that a trim has freed. Appends go on
-   * meanwhile. Call it regularly: without a deletion or a seal it does nothing.
+   * Durably erases deleted data from the files, and returns freed space to the file system. This covers logs that were
+   * deleted or truncated before the call, even by earlier processes, and extents that a trim has freed. Appends are not
+   * blocked. Call it periodically; it does nothing unless there was a deletion or a seal.
    *
    * @param onProgress Called after each step.
-   * @throws {Error} if anything is left, for example on a full disk or behind a corrupt frame. The next call tries again.
+   * @throws {Error} if some data was not erased, for example on a full disk or after a corrupt frame. The next call
+   * retries.
    */
   erase(onProgress?: () => void): Promise<void>;
-  /** Syncs, writes the checkpoint, marks the directory as clean and releases it. */
+  /** Syncs, writes a checkpoint, marks the shutdown as clean, and unlocks the directory. */
   close(): Promise<void>;
 }

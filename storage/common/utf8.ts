@@ -1,5 +1,5 @@
 /**
- * Text that is stored as UTF-8. Refused if it would change when it is read back (world/well_formed.ts).
+ * Encodes strings as UTF-8, and rejects those that would not round-trip (see world/well_formed.ts).
  *
  * @module
  */
@@ -7,14 +7,14 @@
 import { bytesProblem, textProblem } from "../../world/mod.ts";
 import { IllFormedTextError } from "./errors.ts";
 
-/** The text's bytes. `what` names the text in the error. @throws {IllFormedTextError} */
+/** Encodes a string as UTF-8. `what` describes the string in the error message. @throws {IllFormedTextError} */
 export function utf8Of(text: string, what: string): Uint8Array<ArrayBuffer> {
   const misfit = textProblem(text, what);
   if (misfit !== null) throw new IllFormedTextError(misfit);
   return new TextEncoder().encode(text);
 }
 
-/** The bytes of a payload. @throws {IllFormedTextError} @throws {TypeError} It is neither text nor bytes. */
+/** Converts a payload to bytes. @throws {IllFormedTextError} @throws {TypeError} if it is not a string or bytes. */
 export function payloadBytes(payload: Uint8Array | string): Uint8Array {
   if (typeof payload === "string") return utf8Of(payload, "A payload");
   const misfit = bytesProblem(payload, "A payload");

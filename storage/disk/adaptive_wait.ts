@@ -1,26 +1,26 @@
 /**
- * Decides whether the main thread may wait for a short commit instead of returning to the event loop.
+ * Decides whether the main thread may block on an inline commit instead of returning to the event loop.
  *
- * This makes a single writer a quarter faster. It is harmful if the disk is slow, or if the event loop has
- * other work. Earlier waits show both.
+ * Blocking makes a single writer 25% faster, but is harmful if the disk is slow or the event loop has other work. Both
+ * conditions are detected from earlier waits.
  *
  * @module
  */
 
 import { type Clock, nextTurn } from "../../world/mod.ts";
 
-/** Waits in a row before the event loop gets a turn. This bounds how long other work is delayed. */
+/** Maximum number of consecutive waits before yielding to the event loop. Bounds the delay of other work. */
 const WAITS_PER_TURN_MAX = 8;
-/** A turn of the event loop that takes longer than this had other work. Milliseconds. */
+/** An event loop turn that takes longer than this, in milliseconds, is considered busy. */
 const IDLE_TURN_MS_MAX = 0.2;
-/** After such a turn, or after a wait that timed out, so many short commits are not waited for. */
+/** Number of inline commits that do not block after a busy turn or a timed-out wait. */
 const COMMITS_SKIPPED = 16;
 
-/** The state of one disk. */
+/** Tracks the recent waits of one `UringDisk`. */
 export class AdaptiveWait {
   #commitsToSkip = 0;
   #waits = 0;
-  /** Resolves in the event loop's next turn, if that was requested. */
+  /** Resolves in the next event loop turn. `null` if no turn is being measured. */
   #turn: Promise<void> | null = null;
   #waitedMs = 0;
   readonly #clock: Pick<Clock, "nowMs" | "soon">;
@@ -29,7 +29,7 @@ export class AdaptiveWait {
     this.#clock = clock;
   }
 
-  /** Whether this short commit may be waited for. Call it once per short commit. */
+  /** Returns whether the main thread may block on this inline commit. Call it once per commit. */
   mayWait(): boolean {
     if (this.#commitsToSkip === 0) return true;
     this.#commitsToSkip--;
@@ -37,8 +37,8 @@ export class AdaptiveWait {
   }
 
   /**
-   * Records a wait and whether it saw the commit's end. Returns a promise that the commit must also wait for,
-   * so that the event loop gets its turn; usually `null`.
+   * Records a wait, and whether the commit completed during it. Usually returns `null`. When it is time to yield to the
+   * event loop, returns a promise that the commit must also await.
    */
   recordWait(wasSeen: boolean): Promise<void> | null {
     this.#waitedMs = this.#clock.nowMs();

@@ -1,6 +1,6 @@
 /**
- * System calls that the real disks share. They go through the default export of `node:fs`, so that
- * `failed_calls_test.ts` can make each one fail.
+ * System calls shared by the real disk backends. They use the default export of `node:fs`, so that
+ * `failed_calls_test.ts` can inject a failure into each.
  *
  * @module
  */
@@ -8,7 +8,7 @@
 import fs from "node:fs";
 import { diskErrorFrom } from "./disk_errors.ts";
 
-/** Writes `bytes[start, end)` at `fileOffset`. Continues after a short write. Throws the system's error. */
+/** Writes `bytes[start, end)` at `fileOffset`, continuing after short writes. Throws the unwrapped system error. */
 export function writeWhole(
   fd: number,
   range: { bytes: Uint8Array; start: number; end: number; fileOffset: number },
@@ -23,20 +23,20 @@ export function writeWhole(
       if (code === "EINTR" || code === "EAGAIN") continue;
       throw error;
     }
-    if (wrote === 0) throw Object.assign(new Error("a write moved nothing"), { code: "EIO" });
+    if (wrote === 0) throw Object.assign(new Error("write returned 0 bytes"), { code: "EIO" });
     start += wrote;
     fileOffset += wrote;
   }
 }
 
-/** Turns a call with a Node callback into a promise. */
+/** Promisifies a call that takes a Node-style callback. */
 export function settle(
   call: (done: (error: Error | null | undefined) => void) => void,
 ): Promise<void> {
   return new Promise((resolve, reject) => call((error) => error ? reject(error) : resolve()));
 }
 
-/** Opens a file. Only its owner may read a new one, whoever may look into the directory: it can hold secrets. */
+/** Opens a file. New files get mode 0600 regardless of the directory's permissions, because they may hold secrets. */
 export function openDescriptor(path: string, flags: number): Promise<number> {
   return new Promise((resolve, reject) =>
     fs.open(path, flags, 0o600, (error, fd) => error ? reject(error) : resolve(fd))
@@ -44,18 +44,18 @@ export function openDescriptor(path: string, flags: number): Promise<number> {
 }
 
 /**
- * Closes a descriptor, and ignores an error. Linux releases the descriptor in any case, so it must never be closed again.
- * The error can only concern writes that no sync has covered, and nothing relies on those.
+ * Closes a descriptor and ignores errors. Linux releases the descriptor even on error, so the call must not be retried.
+ * An error can only concern unsynced writes, and nothing relies on those.
  */
 export function closeDescriptor(fd: number): void {
   try {
     fs.closeSync(fd);
   } catch {
-    // See above.
+    // Safe to ignore, as explained in the doc comment.
   }
 }
 
-/** Makes the names in a directory durable. @throws {DiskError} `op: "sync"`, or the system's error if it can't be opened. */
+/** Makes a directory's entries durable. @throws {DiskError} `op: "sync"`, or the system error if the open fails. */
 export async function syncDirectory(path: string): Promise<void> {
   const fd = await openDescriptor(path, fs.constants.O_RDONLY);
   try {

@@ -1,8 +1,8 @@
 /**
- * Bounds the number of files that have descriptors. A node with 20 TB has 20,000 data files, and uses few of them.
+ * Bounds the number of open file descriptors. A node with 20 TB has 20,000 data files, but uses only a few at a time.
  *
- * ⛔ A file keeps its descriptors until a sync has covered all its writes. The system reports a lost write only to
- * descriptors that were open before it, so a sync through a new one could succeed without the data.
+ * ⛔ A file keeps its descriptors until all its writes are synced. The kernel reports a writeback error only to
+ * descriptors that were open before the error, so a sync on a new descriptor could succeed although data was lost.
  *
  * @module
  */
@@ -11,13 +11,13 @@ import { DiskError, type DiskFile, type DiskRead, type DiskWrite } from "../../w
 import { closeDescriptor } from "./calls.ts";
 import { acquire, type Descriptors, type OpenFile, release } from "./open_file.ts";
 
-/** Number of files that keep their two descriptors. Files that are in use, or not synced, may exceed it. */
+/** Target number of open files, each with two descriptors. Files that are in use or unsynced may exceed it. */
 export const OPEN_FILES_MAX = 256;
 
-/** The files of one disk that have descriptors. */
+/** Tracks the open files of one disk. Evicts descriptors with the second-chance algorithm, and reopens on demand. */
 export class DescriptorPool {
   readonly #reopen: (file: OpenFile) => Promise<Descriptors>;
-  /** In the order in which they are considered for closing. */
+  /** Open files in eviction order. */
   readonly #open = new Set<OpenFile>();
   readonly #opening = new Map<OpenFile, Promise<void>>();
 
@@ -27,8 +27,8 @@ export class DescriptorPool {
   }
 
   /**
-   * Counts an operation on each file, like `acquire`. Returns a promise only if some of them must be opened first. The
-   * caller calls `release` afterwards, unless this throws or rejects.
+   * Pins each file for an operation, and reopens idle ones. Returns a promise only if a file must be reopened. The
+   * caller must call `release` afterwards, unless this throws or rejects.
    */
   acquire(
     transfers: readonly (DiskWrite | DiskRead)[],
@@ -51,20 +51,20 @@ export class DescriptorPool {
     });
   }
 
-  /** Adds a file that has got its descriptors. May close those of others. */
+  /** Adds a newly opened file. May evict other files. */
   add(file: OpenFile): void {
     this.#shrinkTo(OPEN_FILES_MAX - 1);
     this.#open.add(file);
   }
 
-  /** Forgets a file that its owner closes. */
+  /** Removes a file that its owner is closing. */
   remove(file: OpenFile): void {
     this.#open.delete(file);
   }
 
-  /** Closes files until at most `count` are open, as far as they can be closed. */
+  /** Evicts files until at most `count` are open, or no more can be evicted. */
   #shrinkTo(count: number): void {
-    // Two rounds: the first one may only take away second chances.
+    // Make two passes, because the first may only clear the `wasUsed` flags.
     for (let left = 2 * this.#open.size; left > 0 && this.#open.size > count; left--) {
       const [oldest] = this.#open as Iterable<OpenFile>;
       this.#open.delete(oldest!);
@@ -72,7 +72,7 @@ export class DescriptorPool {
     }
   }
 
-  /** Connections may have taken all descriptors. That must not stop reads and commits, so another file is closed. */
+  /** Reopens a file. If connections have exhausted the descriptors, evicts another file so that disk I/O can go on. */
   async #reopenOrReplace(file: OpenFile): Promise<Descriptors> {
     try {
       return await this.#reopen(file);

@@ -1,8 +1,8 @@
 /**
- * Reads a store's files past the page cache, for a thread that reads each byte once. Through the cache that takes up to ten
- * times the processor time, and pushes out what clients read.
+ * Reads data files with O_DIRECT, for a thread that reads each byte only once. Buffered reads would use up to ten times
+ * the CPU, and would evict the pages that clients read.
  *
- * Such a read sees all that was written: the kernel first writes what only the cache has of its range.
+ * Direct reads observe all earlier writes, because the kernel first flushes the dirty pages in their range.
  *
  * @module
  */
@@ -12,14 +12,14 @@ import { promisify } from "node:util";
 import { DIRECT_BLOCK_BYTES } from "../../world/mod.ts";
 import type { ReadFile } from "../common/mod.ts";
 
-/** Of one request. On ext4 a write through the cache to the same file waits for it. */
+/** Maximum size of one read request. On ext4, buffered writes to the same file block until it completes. */
 const READ_BYTES = 1024 * 1024 + DIRECT_BLOCK_BYTES;
 
 const read = promisify(fs.read);
 
 /**
- * Keeps no file open: the store may delete it, and wants its room back. Goes through the cache if the file system refuses
- * direct reads, or if the memory of `newBuffer` isn't aligned to {@link DIRECT_BLOCK_BYTES}.
+ * Creates a reader that holds no file open between reads, so that deleting a file frees its space. It falls back to
+ * buffered reads if O_DIRECT is unsupported, or if `newBuffer` does not align to {@link DIRECT_BLOCK_BYTES}.
  */
 export function directReaderOf(
   folder: string,

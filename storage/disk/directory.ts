@@ -1,6 +1,6 @@
 /**
- * The common part of both real disks: names, sizes, the lock, and small files, by ordinary file calls. None
- * of it is on a hot path.
+ * The base class of both real disk backends. It handles names, sizes, the lock and small files with ordinary system
+ * calls. None of this is on a hot path.
  *
  * @module
  */
@@ -31,34 +31,34 @@ import { dropPageCache } from "./page_cache.ts";
 import { SmallFiles, TEMPORARY_SUFFIX } from "./small_files.ts";
 
 const NAME_PATTERN = /^[A-Za-z0-9_-][A-Za-z0-9._-]{0,200}$/;
-/** Bytes to write at a time where space must be filled with zeroes. */
+/** Write size for zero-filling, in bytes. */
 const ZEROES_BYTES = 1 << 20;
-/** The unit of `st_blocks`, bytes. */
+/** The unit of `st_blocks`, in bytes. */
 const STAT_BLOCK_BYTES = 512;
-/** Number of files that a call for thousands of them has open at a time. */
+/** Maximum number of files that a bulk operation has open at a time. */
 const FILES_AT_ONCE = 64;
-/** A rollback survives one failed system call of its own. */
+/** Number of attempts for a rollback, so that it tolerates one failed system call. */
 const ROLLBACK_ATTEMPTS = 2;
 /** Errors of file systems without `fallocate`: ext2, NFS 3, older ZFS. Node reports EOPNOTSUPP as ENOTSUP. */
 const NO_FALLOCATE_ERRORS = ["ENOTSUP", "ENOSYS"];
 
-/** What both real disks are made of. */
+/** Options shared by both real disk backends. */
 export interface DirectoryDiskOptions {
   directory: string;
-  /** Opens files only for reading. */
+  /** Open files read-only. */
   isReadOnly: boolean;
-  /** Released when the disk is closed, like the shim. */
+  /** The disk owns the lock and the shim, and releases both when it is closed. */
   lock: DirectoryLock;
   reason: string;
   shim: Shim | null;
 }
 
-/** The part of a {@link Disk} that does not depend on how bytes are moved. */
+/** Owns a data directory's lock and open files. Implements the parts of {@link Disk} that all backends share. */
 export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"> {
   abstract readonly backend: Disk["backend"];
   readonly reason: string;
   readonly directory: string;
-  /** The shim's checksum, or the one in TypeScript if there is no shim. Use it only while the disk is open. */
+  /** The shim's checksum function, or the TypeScript fallback. Valid only while the disk is open. */
   readonly crc32c: Crc32c;
   protected readonly descriptors: DescriptorPool = new DescriptorPool(({ name }) =>
     this.#openDescriptors(name, { create: false })
@@ -68,15 +68,15 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
   readonly #lock: DirectoryLock;
   readonly #files = new Set<OpenFile>();
   readonly #small: SmallFiles;
-  /** The targets of links whose removal has failed, by the link's name. The retry may find no link any more. */
+  /** Targets of symbolic links whose removal failed, by link name. The link may no longer exist on retry. */
   readonly #linkTargets = new Map<string, string>();
   readonly #watch: NameWatch | null;
   /** The first sync that failed. */
   #failedSync: DiskError | null = null;
   #closed = false;
   /**
-   * Makes a write that exceeds `ulimit -f` fail instead of ending the process. Used without a shim; Deno takes
-   * a moment to install it.
+   * SIGXFSZ handler that makes writes beyond `ulimit -f` fail instead of killing the process. Used only without the
+   * shim, because Deno installs it with a delay.
    */
   readonly #onSizeLimit = () => {};
 
@@ -111,15 +111,15 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
     try {
       const found: { name: string; sizeBytes: number }[] = [];
       for (const entry of await fs.promises.readdir(this.directory, { withFileTypes: true })) {
-        // A file that was moved to a larger disk may be replaced by a link.
+        // A file that was moved to a larger disk may be replaced by a symbolic link.
         const mayBeFile = entry.isFile() || entry.isSymbolicLink();
         if (!mayBeFile || !isOurs(entry.name)) continue;
         try {
-          // On this thread: the handover to another one takes ten times as long as the call.
+          // Use the synchronous call: dispatching to another thread takes ten times as long.
           const { isFile, size } = Deno.statSync(this.#path(entry.name));
           if (isFile) found.push({ name: entry.name, sizeBytes: size });
         } catch (error) {
-          // Skip files that are renamed or deleted meanwhile, and links that lead nowhere.
+          // Skip dangling links, and files that were renamed or deleted concurrently.
           if (entry.isFile() && !(error instanceof Deno.errors.NotFound)) throw error;
         }
       }
@@ -161,7 +161,7 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
     }
   }
 
-  /** Opens one descriptor, for reading. */
+  /** Opens a file with a single read-only descriptor. */
   #openToPeek(name: string): OpenFile {
     checkName(name);
     try {
@@ -174,7 +174,7 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
     }
   }
 
-  /** Sets `got` to −1 in the reads that meet a lost sector. */
+  /** Performs the reads, and sets `got` to −1 for those that hit an unreadable sector. */
   async #readUnlessLost(reads: readonly DiskRead[]): Promise<void> {
     try {
       await this.read(reads);
@@ -207,14 +207,14 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
       const syncFd = this.#isReadOnly ? null : directFd ?? await openOne(O_RDWR);
       const { blocks, size: sizeBytes } = fs.fstatSync(handle);
       const isSparse = blocks * STAT_BLOCK_BYTES < sizeBytes;
-      // Direct writes of a killed process may still be in flight, to space that is free by now. Reserving
-      // existing space changes nothing, but waits for them (ext4, XFS).
+      // Direct writes of a killed process may still be in flight to space that is now free. An fallocate of existing
+      // space changes nothing, but waits for those writes (ext4, XFS).
       if (sizeBytes > 0 && !this.#isReadOnly) await this.#tryReserve(handle, 0, 1);
       const id = await fileIdOf(handle, path);
       return { handle, directFd, syncFd, id, sizeBytes, isSparse };
     } catch (error) {
       for (const fd of opened) closeDescriptor(fd);
-      // Otherwise each try of a store that needs room would leave an empty file.
+      // Otherwise every failed attempt on a full disk would leave an empty file.
       if (mustBeNew && opened.length > 0) await fs.promises.rm(path).catch(() => {});
       throw diskErrorFrom(error, "open", name);
     }
@@ -232,7 +232,7 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
         writeWhole(file.handle, { bytes: tail, start: 0, end: tail.length, fileOffset });
       }
       await settle((done) => fs.fdatasync(file.handle, done)).catch((error) => {
-        // Some file systems say only now that they are full. Only the tail was written, so the failure isn't final.
+        // Some file systems report ENOSPC only at sync. Only the tail was written, so this failure is not fatal.
         const { code } = diskErrorFrom(error, "allocate", file.name);
         throw code === "NoSpace" ? error : diskErrorFrom(error, "sync", file.name);
       });
@@ -266,7 +266,7 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
       if (await allocateRange(range)) return;
       await writeZeroes(file.handle, fileOffset, fileOffset + length);
     } catch (error) {
-      // Free what was reserved before the disk was full: checkpoints need that room.
+      // Free the partial allocation, because checkpoints need that space.
       await punchHole(range);
       throw diskErrorFrom(error, "allocate", file.name);
     } finally {
@@ -289,12 +289,12 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
   }
 
   /**
-   * ⛔ Not through the descriptor that commits sync. The system reports a lost write once to each descriptor: a commit
-   * would succeed after this call has taken its error, and this call after a commit.
+   * ⛔ Must not use the descriptor that commits sync. The kernel reports a writeback error once per descriptor, so with
+   * a shared descriptor, this call or a commit could consume the error and let the other succeed.
    */
   async sync(given: readonly DiskFile[]): Promise<void> {
     this.mustTakeChanges();
-    // An idle file is synced. To open it could fail for lack of descriptors, and that would end the store.
+    // Skip idle files, which are already synced. Reopening one could hit the descriptor limit and fail the store.
     const files = (given as readonly OpenFile[]).filter(({ isIdle }) => !isIdle);
     acquire([], files);
     try {
@@ -334,7 +334,7 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
     this.descriptors.remove(file);
     if (file.isIdle) return;
     if (file.syncFd !== null) closeDescriptor(file.syncFd);
-    // On another thread: the last close of a deleted file frees its blocks. For the error, see `closeDescriptor`.
+    // Close on another thread, because the last close of a deleted file frees its blocks. Errors: see closeDescriptor.
     await settle((done) => fs.close(file.handle, done)).catch(() => {});
   }
 
@@ -347,7 +347,7 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
       if (moved !== null) this.#linkTargets.set(name, moved);
       await this.#small.remove(name);
       await syncDirectory(this.directory);
-      // Also delete the file that a link led to. Do this last: a link to nothing would be in the way of a new file.
+      // Also delete the link's target. Do this last, because a dangling link would block the creation of a new file.
       const target = this.#linkTargets.get(name);
       if (target !== undefined) await fs.promises.rm(target, { force: true });
       this.#linkTargets.delete(name);
@@ -384,20 +384,20 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
   }
 
   /**
-   * ⛔ Throws if a sync has failed. The system forgets that: the next one succeeds, of a file or a directory, whoever asks
-   * for it. So this disk remembers it, and changes nothing any more.
+   * ⛔ Throws if any sync has failed. The kernel reports such an error only once, and later syncs of the file or
+   * directory succeed. The disk therefore latches the error and rejects all further modifications.
    */
   protected mustTakeChanges(): void {
     if (this.#failedSync !== null) throw this.#failedSync;
   }
 
-  /** Call it with each error of a change, and throw what it returns. */
+  /** Latches a sync error. Pass it the error of every failed modification, and throw the result. */
   protected recordFailure(error: DiskError): DiskError {
     if (error.op === "sync") this.#failedSync ??= error;
     return error;
   }
 
-  /** Synchronous: Deno does positional writes on this thread anyway, and this way is the cheapest. */
+  /** Writes synchronously. This is cheapest, because Deno runs positional writes on the main thread anyway. */
   protected writeHere({ file, buffer, bufferOffset, length, fileOffset }: DiskWrite): void {
     const end = bufferOffset + length;
     try {
@@ -407,20 +407,20 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
     }
   }
 
-  /** A descriptor for direct writes, if the backend makes any. */
+  /** Opens an O_DIRECT descriptor, or returns `null` if the backend does not use direct writes. */
   protected openDirect(_path: string): Promise<number | null> {
     return Promise.resolve(null);
   }
 
-  /** Called once, when no operation is in flight any more. */
+  /** Called once, after all in-flight operations have completed. */
   protected closeBackend(): void {}
 
-  /** Called if the file system has no `fallocate`: then nothing would wait for a killed process's direct writes. */
+  /** Called if the file system lacks `fallocate`, which is needed to wait for a killed process's direct writes. */
   protected avoidDirectWrites(): void {}
 
-  /** Sets the file's length, and allocates its new blocks. If it throws, the length is unknown. */
+  /** Sets the file's length and allocates the new blocks. If it throws, the length is unknown. */
   async #resize(file: OpenFile, sizeBytes: number): Promise<void> {
-    // ⛔ The real length decides. After a rollback that failed, it may differ from the remembered one.
+    // ⛔ Use the actual length, which may differ from the cached one after a failed rollback.
     const from = fs.fstatSync(file.handle).size;
     if (sizeBytes < from) await settle((done) => fs.ftruncate(file.handle, sizeBytes, done));
     if (sizeBytes <= from) return;
@@ -429,7 +429,7 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
     if (error !== null) throw diskError(error, "allocate", file.name);
   }
 
-  /** `null` on success, otherwise the system's error or `unsupported`. */
+  /** Returns `null` on success, otherwise the name of the system error or `unsupported`. */
   async #tryReserve(fd: number, offset: number, length: number): Promise<string | null> {
     const result = await this.#shim?.reserve(fd, offset, length);
     if (result?.ok) return null;
@@ -444,8 +444,8 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
 }
 
 /**
- * Frees what a failed `allocate` has added, and sets `sizeBytes` to the real length. A file that was truncated stays short.
- * ⛔ Otherwise a retry with a smaller size leaves the file longer than the store knows, with its footer in the middle.
+ * Frees the space that a failed `allocate` added, and sets `sizeBytes` to the actual length. A truncation is not undone.
+ * ⛔ Without this, a retry with a smaller size would leave the file longer than expected, with its footer in the middle.
  */
 function rollBack(file: OpenFile, formerBytes: number): void {
   for (let attempt = 0; attempt < ROLLBACK_ATTEMPTS; attempt++) {
@@ -455,12 +455,12 @@ function rollBack(file: OpenFile, formerBytes: number): void {
       file.sizeBytes = Math.min(file.sizeBytes, formerBytes);
       return;
     } catch {
-      // The caller reports the first error. The next `allocate` reads the length again.
+      // The caller reports the original error. The next `allocate` reads the length again.
     }
   }
 }
 
-/** The slow way to allocate space. Returns to the event loop between writes. */
+/** Allocates space by writing zeroes, the slow fallback. Yields to the event loop between writes. */
 async function writeZeroes(fd: number, from: number, to: number): Promise<void> {
   const zeroes = new Uint8Array(Math.min(ZEROES_BYTES, to - from));
   for (let at = from; at < to; at += zeroes.length) {
@@ -471,8 +471,8 @@ async function writeZeroes(fd: number, from: number, to: number): Promise<void> 
 }
 
 /**
- * Removes the temporary file of a checkpoint that was not finished: on a full disk there may be no room for
- * another one. Only if the directory has a checkpoint of ours: it may belong to another program.
+ * Removes the temporary files of incomplete checkpoints, because a full disk may have no space for another one. Does
+ * nothing unless the directory contains a Walrus checkpoint, because the files may belong to another program.
  */
 export async function removeLeftovers(directory: string): Promise<void> {
   for (const name of CHECKPOINT_NAMES) {
@@ -482,7 +482,7 @@ export async function removeLeftovers(directory: string): Promise<void> {
   }
 }
 
-/** Whether the directory has a checkpoint that Walrus wrote, whole or not. */
+/** Returns whether the directory contains a Walrus checkpoint, even a corrupt one. */
 export async function hasIndex(directory: string): Promise<boolean> {
   for (const name of CHECKPOINT_NAMES) {
     const bytes = await Deno.readFile(`${directory}/${name}`).catch(() => null);
@@ -496,7 +496,7 @@ function isOurs(name: string): boolean {
 }
 
 function checkName(name: string): void {
-  assert(NAME_PATTERN.test(name) && isOurs(name), `"${name}" is a valid file name`);
+  assert(NAME_PATTERN.test(name) && isOurs(name), `"${name}" must be a valid file name`);
 }
 
 function unlessGone(error: NodeJS.ErrnoException): null {
@@ -504,7 +504,7 @@ function unlessGone(error: NodeJS.ErrnoException): null {
   throw error;
 }
 
-/** The file that a link leads to; `null` if there is no such link, or no file behind it. */
+/** Resolves a symbolic link to a file. Returns `null` if the path is not a link or its target is not a file. */
 async function linkedFile(path: string): Promise<string | null> {
   const { lstat, realpath, stat } = fs.promises;
   if (!(await lstat(path).catch(unlessGone))?.isSymbolicLink()) return null;

@@ -1,9 +1,9 @@
 /**
- * Makes sure that only one process uses a data directory. The kernel releases the locks when it exits.
+ * Ensures that only one process uses a data directory. The kernel releases the locks when the process exits.
  *
- * There are two locks: on the file `LOCK`, and on the directory itself. People delete the file because they
- * think that it is stale, and then another process could lock a new one. Where directories can't be locked
- * (Windows, some network file systems), the file's lock must do.
+ * Both the file `LOCK` and the directory itself are locked. Operators sometimes delete a lock file that they assume is
+ * stale, which would let another process lock a new one. Where directories cannot be locked (Windows, some network
+ * file systems), only the file is locked.
  *
  * @module
  */
@@ -11,11 +11,11 @@
 /** The process that uses the directory holds an exclusive lock on this file. */
 export const LOCK_FILE = "LOCK";
 
-/** A killed process releases its locks one after the other. So long the second one may take, in milliseconds. */
+/** Maximum wait for the second lock, in milliseconds. A killed process does not release both locks atomically. */
 const DYING_MS_MAX = 500;
 const DYING_STEP_MS = 10;
 
-/** The locks of a directory that this process uses, until `release`. */
+/** Holds the locks on a data directory until `release` is called. */
 export class DirectoryLock {
   readonly #file: Deno.FsFile | null;
   readonly #directory: Deno.FsFile | null;
@@ -26,9 +26,9 @@ export class DirectoryLock {
   }
 
   /**
-   * Locks the directory. `null`: another process has it.
+   * Locks the directory. Returns `null` if another process holds the lock.
    *
-   * @throws the system's error if the lock file can't be created or locked.
+   * @throws the system error if the lock file cannot be created or locked.
    */
   static async take(
     path: string,
@@ -48,21 +48,20 @@ export class DirectoryLock {
   }
 
   /**
-   * Checks that the directory is still the one that was locked. Somebody may have replaced it and started
-   * another process there. Files written by name would then destroy that process's data. If the directory
-   * can't be locked, this checks the lock file; otherwise the lock file may be missing.
+   * Throws unless `path` is still the directory that was locked. If it was replaced and another process uses it, our
+   * writes by path would destroy that process's data. The lock file is checked only if the directory is not locked.
    */
   mustBeIn(path: string): void {
     const held = (this.#directory ?? this.#file)?.statSync();
     const there = statAt(this.#directory === null ? `${path}/${LOCK_FILE}` : path);
     if (there !== null && there.ino === held?.ino && there.dev === held.dev) return;
-    throw new Error(`${path} was emptied or replaced while this process used it`);
+    throw new Error(`${path} was emptied or replaced while this process was using it`);
   }
 
   /**
-   * Unlocks before it closes. Closing alone is too late if this process is just starting a child: until the
-   * child runs its program, it has copies of all open files, and with them the locks. The lock file comes
-   * last, because the next process asks for it first, and then needs the directory, too.
+   * Unlocks explicitly before closing. Closing alone is not enough while this process forks a child, because the child
+   * shares all open files and their locks until it calls exec. The lock file is released last, because the next process
+   * locks it first and then needs the directory.
    */
   release(): void {
     for (const held of [this.#directory, this.#file]) {
@@ -81,9 +80,9 @@ function statAt(path: string): Deno.FileInfo | null {
   }
 }
 
-/** `null`: the directory is only read, and has no lock file, for example in a backup. */
+/** Opens the lock file. Returns `null` in read-only mode if there is none, for example in a backup. */
 async function openFile(path: string, isReadOnly: boolean): Promise<Deno.FsFile | null> {
-  // Whoever may read the file could lock it, and keep the next process from starting.
+  // Use mode 0600: any user who can read the file could lock it and prevent the next process from starting.
   if (!isReadOnly) return await Deno.open(path, { create: true, write: true, mode: 0o600 });
   try {
     return await Deno.open(path, { read: true });
@@ -93,7 +92,7 @@ async function openFile(path: string, isReadOnly: boolean): Promise<Deno.FsFile 
   }
 }
 
-/** Locks the directory; `null` if the system can't do that. */
+/** Locks the directory. Returns `null` if the platform does not support that. */
 async function tryDirectory(path: string): Promise<Deno.FsFile | "taken" | null> {
   let directory: Deno.FsFile | null = null;
   try {

@@ -7,14 +7,14 @@
 import { errnoName } from "../../ffi/mod.ts";
 import { DiskError, errorMessage } from "../../world/mod.ts";
 
-/** The meaning of system errors for a store. All others are `Other`. */
+/** `DiskError` codes by system error. All other errors map to `Other`. */
 const CODES: Record<string, DiskError["code"]> = {
   ENOENT: "NotFound",
   EEXIST: "Exists",
   ENOSPC: "NoSpace",
   EDQUOT: "NoSpace",
   EFBIG: "NoSpace",
-  // Too many open files, mostly connections. The disk is fine, and a retry will work when there are fewer.
+  // Too many open files, usually connections. The disk is healthy, and a retry succeeds once some are closed.
   EMFILE: "NoSpace",
   ENFILE: "NoSpace",
   EACCES: "Denied",
@@ -25,15 +25,15 @@ const CODES: Record<string, DiskError["code"]> = {
 
 const SENTENCES: Record<DiskError["code"], string> = {
   NotFound: "it does not exist",
-  Exists: "it exists already",
-  NoSpace: "no room: the disk is full, or a quota or limit is reached",
+  Exists: "it already exists",
+  NoSpace: "no space left: the disk is full, or a quota or limit was reached",
   Denied: "permission denied; check who owns the directory and whether it is mounted read-only",
-  Io: "the device failed; check the disk and the kernel's log",
-  Locked: "another process uses it",
-  Other: "unexpected; see the system's error",
+  Io: "I/O error; check the disk and the kernel log",
+  Locked: "it is locked by another process",
+  Other: "unexpected system error",
 };
 
-/** A {@link DiskError} for a system error by name (`EIO`). */
+/** Creates a {@link DiskError} from the name of a system error, such as `EIO`. */
 export function diskError(
   systemError: string,
   op: DiskError["op"],
@@ -51,7 +51,7 @@ export function diskError(
   );
 }
 
-/** A {@link DiskError} for anything that was thrown. Returns a {@link DiskError} as it is. */
+/** Wraps any thrown value in a {@link DiskError}, unless it already is one. */
 export function diskErrorFrom(error: unknown, op: DiskError["op"], file: string): DiskError {
   if (error instanceof DiskError) return error;
   return diskError(systemErrorOf(error), op, file, { cause: error });

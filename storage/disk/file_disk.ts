@@ -1,5 +1,5 @@
 /**
- * The disk through positional file calls: used where io_uring is missing, forbidden or switched off.
+ * The fallback disk backend, based on positional reads and writes. Used if io_uring is unavailable or disabled.
  *
  * @module
  */
@@ -17,10 +17,10 @@ import { DirectoryDisk } from "./directory.ts";
 import { diskErrorFrom } from "./disk_errors.ts";
 import { onCommitEnded, onCommitStarted, release } from "./open_file.ts";
 
-/** Number of reads that run at the same time in the thread pool. */
+/** Maximum number of concurrent reads in the thread pool, per call. */
 const READS_AT_ONCE = 8;
 
-/** {@link Disk} on `node:fs`. Made by `openDisk`. */
+/** A {@link Disk} based on `node:fs`. Created by `openDisk`. */
 export class FileDisk extends DirectoryDisk implements Disk {
   override readonly backend = "file";
   #committing = false;
@@ -30,7 +30,7 @@ export class FileDisk extends DirectoryDisk implements Disk {
   }
 
   async commit(writes: readonly DiskWrite[], syncs: readonly DiskFile[]): Promise<void> {
-    assert(!this.#committing, "one commit is in flight at a time");
+    assert(!this.#committing, "only one commit may be in flight");
     this.mustTakeChanges();
     const opening = this.descriptors.acquire(writes, syncs);
     this.#committing = true;
@@ -44,7 +44,7 @@ export class FileDisk extends DirectoryDisk implements Disk {
     onCommitStarted(syncs);
     try {
       for (const write of writes) this.writeHere(write);
-      // Wait for all, even if one fails: no sync may be in flight after the commit.
+      // Wait for all syncs even if one fails, so that none is still in flight when the commit returns.
       const synced = await Promise.allSettled(
         syncs.map((file) => settle((done) => fs.fdatasync(file.handle, done))),
       );

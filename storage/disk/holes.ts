@@ -1,5 +1,5 @@
 /**
- * Holes in files, through the C library: Deno has no call for them, and they must work without the shim.
+ * Punches and fills holes in files through libc. Deno has no API for this, and it must also work without the shim.
  *
  * @module
  */
@@ -17,8 +17,8 @@ const SYMBOLS = {
 } as const;
 
 /**
- * Deallocates a range, and returns whether that worked. The cause of a failure is unknown: `errno` belongs to another
- * thread. The caller overwrites the range instead, and that write reports a disk that is broken.
+ * Deallocates a range, and returns whether it succeeded. The cause of a failure is unavailable, because `errno` is set
+ * on another thread. The caller then overwrites the range instead, and that write reports any disk error.
  */
 export async function punchHole({ file, fileOffset, length }: DiskRange): Promise<boolean> {
   const libc = openLibc(SYMBOLS);
@@ -32,7 +32,7 @@ export async function punchHole({ file, fileOffset, length }: DiskRange): Promis
   }
 }
 
-/** Allocates a range. Returns false if the platform has no call for it. Throws the system's error. */
+/** Allocates a range. Returns false if the platform does not support it. Throws the unwrapped system error. */
 export async function allocateRange({ file, fileOffset, length }: DiskRange): Promise<boolean> {
   const libc = openLibc(SYMBOLS);
   if (libc === null) return false;

@@ -1,6 +1,6 @@
 /**
- * The real disks: one directory, accessed through io_uring or, if that is missing, through positional file
- * calls. Both write the same bytes and keep the same promises (`world/disk.ts`). Uses `ffi/` and `world/`.
+ * The real disk backends. Each accesses one directory, through io_uring or, as a fallback, positional reads and writes.
+ * Both write the same bytes and implement the same contract (`world/disk.ts`). Uses `ffi/` and `world/`.
  *
  * @module
  */

@@ -1,8 +1,8 @@
 /**
- * Checks that open files still exist under their names.
+ * Periodically checks that open files are still reachable by their paths.
  *
- * When a directory is deleted, moved or replaced by a copy, or a volume is mounted over it, a process can write
- * on. Each sync succeeds, and the next process finds nothing of it.
+ * If the directory is deleted, moved, replaced by a copy or hidden by a mount, the process can keep writing to its open
+ * files. Every sync succeeds, but the data is missing after a restart.
  *
  * @module
  */
@@ -11,22 +11,22 @@ import fs from "node:fs";
 import { DiskError } from "../../world/mod.ts";
 import type { FileId, OpenFile } from "./open_file.ts";
 
-/** Time between two checks, in milliseconds. */
+/** Interval between checks, in milliseconds. */
 const LOOK_EVERY_MS = 2000;
-/** Number of files per check. A large store has more; the others follow in the next checks. */
+/** Maximum number of files per check. A large store is covered over several checks. */
 const FILES_PER_CHECK = 100;
-/** Errors that mean that the name leads nowhere. ESTALE: the server of a network file system has deleted it. */
+/** Errors that indicate a missing file. ESTALE means that it was deleted on a network file system's server. */
 const GONE_ERRORS = ["ENOENT", "ENOTDIR", "ESTALE"];
 
-/** The id of an open file; `null` if the file system gives another one each time. */
+/** Returns the id of an open file, or `null` if the file system has no stable inode numbers. */
 export async function fileIdOf(fd: number, path: string): Promise<FileId | null> {
   const id = fs.fstatSync(fd);
   return isSame(id, await fs.promises.stat(path)) ? { dev: id.dev, ino: id.ino } : null;
 }
 
-/** Checks a disk's open files regularly. Does not keep the process alive. */
+/** Owns the timer that checks a disk's open files. The timer does not keep the process alive. */
 export class NameWatch {
-  /** Resolves when a file no longer exists under its name. */
+  /** Resolves when an open file is no longer at its path. */
   readonly lost: Promise<DiskError>;
   readonly #directory: string;
   readonly #files: ReadonlySet<OpenFile>;
@@ -34,7 +34,7 @@ export class NameWatch {
   readonly #timer: ReturnType<typeof setInterval>;
   #onLost!: (error: DiskError) => void;
   #looking: Promise<void> | null = null;
-  /** Where the next check continues. Idle files take their own turns, so that they don't delay those in use. */
+  /** Start index of the next check. Idle files rotate separately, so that they don't delay checks of active files. */
   readonly #next = { used: 0, idle: 0 };
 
   /** `afterCheck` is called after each check that found all files. */
@@ -60,7 +60,7 @@ export class NameWatch {
 
   async #check(): Promise<void> {
     for (const file of [...this.#nextFiles("used"), ...this.#nextFiles("idle")]) {
-      // The store itself may have closed and deleted the file meanwhile.
+      // The store itself may have closed and deleted the file during the check.
       if (await this.#isThere(file) || file.closed) continue;
       clearInterval(this.#timer);
       return this.#onLost(
@@ -68,7 +68,7 @@ export class NameWatch {
           "open",
           "NotFound",
           file.name,
-          `${file.name} is not in ${this.#directory} any more: it was deleted, moved or replaced while it was in use.`,
+          `${file.name} is no longer in ${this.#directory}: it was deleted, moved or replaced while in use.`,
         ),
       );
     }

@@ -18,34 +18,33 @@ import { COMMIT_RING_ENTRIES, READ_RING_ENTRIES, UringDisk, type Watcher } from 
 
 /** Options of {@link openDisk}. */
 export interface OpenDiskOptions {
-  /** Created, with its parents, if it does not exist. Only one process at a time can use it. */
+  /** Created, with its parents, if it does not exist. Only one process can use it at a time. */
   directory: string;
-  /** Use positional file calls even if io_uring is available (`WALRUS_DISABLE_IO_URING`). */
+  /** Use the fallback backend even if io_uring is available (`WALRUS_DISABLE_IO_URING`). */
   disableUring?: boolean;
-  /** Only read: nothing is written or created, so the directory may be mounted read-only. */
+  /** Never write or create anything, so that the directory can be mounted read-only. */
   isReadOnly?: boolean;
   /** The path of a prebuilt shim. Default: see `openShim`. */
   shimPath?: string;
-  /** The process's reactor, if it has one: then short commits need no other thread. */
+  /** The process's reactor, if any. With it, inline commits need no extra thread. */
   watcher?: Watcher | null;
 }
 
-/** A disk of this machine. */
+/** A disk that is backed by the host's file system. */
 export interface RealDisk extends Disk {
-  /** The fastest checksum on this machine. Use it only while the disk is open. */
+  /** The fastest checksum implementation on this host. Valid only while the disk is open. */
   readonly crc32c: Crc32c;
 }
 
 /**
- * Opens the disk of a directory. Uses io_uring if it is available, and positional file calls otherwise;
- * `reason` says why.
+ * Opens a directory as a disk. Uses io_uring if available, and positional reads and writes otherwise. The disk's
+ * `reason` explains the choice.
  *
- * @throws {DiskError} `Locked`: another process uses the directory, or this one has it open already. `Denied`:
- * it can't be written.
+ * @throws {DiskError} `Locked` if this or another process has the directory open. `Denied` if it is not writable.
  */
 export async function openDisk(options: OpenDiskOptions): Promise<RealDisk> {
   const { disableUring = false, isReadOnly = false, shimPath, watcher = null } = options;
-  // Make the path absolute: the program may change its working directory before it creates more files.
+  // Make the path absolute, because the program may change its working directory later.
   const directory = resolve(options.directory);
   const lock = await takeDirectory(directory, isReadOnly);
   try {
@@ -53,13 +52,13 @@ export async function openDisk(options: OpenDiskOptions): Promise<RealDisk> {
     const opened = await openShim(shimPath === undefined ? {} : { path: shimPath });
     const shim = opened.ok ? opened.shim : null;
     const rings = disableUring
-      ? { ok: false as const, reason: "io_uring is switched off" }
+      ? { ok: false as const, reason: "io_uring is disabled" }
       : opened.ok
       ? openRings(opened.shim)
       : opened;
     const own = { directory, isReadOnly, lock };
     if (!rings.ok) return new FileDisk({ ...own, shim, reason: rings.reason });
-    const reason = "its library is loaded, and the kernel allows it";
+    const reason = "the native shim is loaded, and the kernel supports io_uring";
     return new UringDisk({ ...own, reason, shim: shim!, watcher, ...rings });
   } catch (error) {
     lock.release();
@@ -67,7 +66,7 @@ export async function openDisk(options: OpenDiskOptions): Promise<RealDisk> {
   }
 }
 
-/** Creates the directory if needed, checks that it can be used, and locks it. */
+/** Creates the directory if necessary, checks that it is usable, and locks it. */
 async function takeDirectory(directory: string, isReadOnly: boolean): Promise<DirectoryLock> {
   let lock: DirectoryLock | null;
   try {
@@ -89,20 +88,20 @@ async function takeDirectory(directory: string, isReadOnly: boolean): Promise<Di
     "open",
     "Locked",
     "",
-    `The data directory ${directory} is in use by another process, or open in this one already. ` +
-      `Stop or close that one, or choose another directory.`,
+    `The data directory ${directory} is in use by another process, or is already open in this one. ` +
+      `Stop or close the other instance, or choose another directory.`,
   );
 }
 
 /**
- * Creates the directory and its parents, durably: otherwise synced files in it could vanish with its name. Only its owner
- * may look into it: it holds everybody's messages, and what proves the passwords of users.
+ * Durably creates the directory and its parents. Otherwise a crash could lose the directory with its synced files.
+ * The default mode is 0700, because the directory holds all messages and the users' credentials.
  */
 export async function makeDirectory(directory: string, { mode = 0o700 } = {}): Promise<void> {
   const parent = dirname(directory);
   if (parent === directory || await isThere(directory)) return;
   await makeDirectory(parent, { mode: 0o777 });
-  // Before a name is created in it: the next start would find the name, and take the directory for durable.
+  // Also sync before mkdir: if syncs fail here, the next start must not find the directory and assume it is durable.
   await syncDirectory(parent);
   await fs.promises.mkdir(directory, { recursive: true, mode });
   await syncDirectory(parent);
@@ -129,7 +128,7 @@ function openRings(
   return read;
 }
 
-/** The first clause of Deno's message. It says what is wrong; the rest is about the call. */
+/** Returns the first clause of Deno's error message, without the details of the call. */
 function detail(error: unknown): string {
   return errorMessage(error).split(/ ?\(os error|: (?:open|mkdir) '/)[0]!;
 }

@@ -1,12 +1,12 @@
 /**
- * The open files of the real disks, with the number of operations that use them.
+ * The open files of the real disk backends, and their reference counts.
  *
  * @module
  */
 
 import { assert, type DiskFile, type DiskRead, type DiskWrite } from "../../world/mod.ts";
 
-/** What the system has given for a file. */
+/** The descriptors and inode id of an open file. */
 export type Descriptors = Pick<OpenFile, "handle" | "directFd" | "syncFd" | "id">;
 
 const NO_DESCRIPTORS: Descriptors = { handle: -1, directFd: null, syncFd: null, id: null };
@@ -17,29 +17,29 @@ export interface FileId {
   ino: number;
 }
 
-/** An open file of a real disk: `handle` is its descriptor. An *idle* one has none until its next use. */
+/** An open file of a real disk. `handle` is its descriptor. An *idle* file has no descriptors until its next use. */
 export class OpenFile implements DiskFile {
   readonly name: string;
   handle = -1;
-  /** A second descriptor, for writes that bypass the page cache; `null` if the file system has no direct writes. */
+  /** The O_DIRECT descriptor, or `null` if direct writes are unsupported. */
   directFd: number | null = null;
   /**
-   * The second descriptor in any case; `null` if the disk is only read. ⛔ It is opened together with the first one: the
-   * system tells each descriptor once of a write that it has lost, and none that is opened later.
+   * The descriptor for syncs outside commits: `directFd` or another one, or `null` on a read-only disk. ⛔ It is opened
+   * together with `handle`, because the kernel reports a writeback error only to descriptors that were already open.
    */
   syncFd: number | null = null;
-  /** See {@link FileId}. An idle file has none: some file systems keep an id only while the file is open. */
+  /** See {@link FileId}. `null` while idle, because on some file systems the id is stable only while a file is open. */
   id: FileId | null = null;
   sizeBytes: number;
   readonly isSparse: boolean;
-  /** Operations in flight. The descriptor stays open until they are done: the system would reuse its number. */
+  /** Number of in-flight operations. The descriptor stays open until it is 0, or the kernel could reuse its number. */
   users = 0;
-  /** An operation has begun since the pool last considered closing it. */
+  /** Whether an operation has started since the pool last considered evicting the file. */
   wasUsed = true;
-  /** Number of changes that have ended, well or not, and how many of them a sync has covered. */
+  /** Number of completed modifications, successful or not, and how many of them are covered by a sync. */
   changes = 0;
   syncedChanges = 0;
-  /** The value of `changes` when the commit in flight began. */
+  /** The value of `changes` when the in-flight commit started. */
   commitChanges = 0;
   closed = false;
   onIdle: (() => void) | null = null;
@@ -60,7 +60,7 @@ export class OpenFile implements DiskFile {
     return this.handle < 0;
   }
 
-  /** `null` makes it idle. */
+  /** Sets the descriptors. `null` makes the file idle. */
   setDescriptors(descriptors: Descriptors | null): void {
     const { directFd, handle, id, syncFd } = descriptors ?? NO_DESCRIPTORS;
     this.handle = handle;
@@ -70,19 +70,19 @@ export class OpenFile implements DiskFile {
   }
 }
 
-/** Call it when writes beside commits have ended, well or not. */
+/** Records that writes have completed, whether or not they succeeded. */
 export function markWritten(writes: readonly DiskWrite[]): void {
   for (const { file } of writes) (file as OpenFile).changes++;
 }
 
-/** Call it before a commit's first write. */
+/** Must be called before a commit's first write. */
 export function onCommitStarted(syncs: readonly DiskFile[]): void {
   for (const file of syncs as readonly OpenFile[]) file.commitChanges = file.changes;
 }
 
-/** Call it when a commit has ended. `synced`: its files, if it has succeeded. */
+/** Must be called when a commit completes. `synced` lists its synced files, and is empty if it failed. */
 export function onCommitEnded(writes: readonly DiskWrite[], synced: readonly DiskFile[]): void {
-  // Its syncs cover its own writes, but none that has ended meanwhile.
+  // A commit's syncs cover its own writes, but not other writes that completed while it was in flight.
   for (const file of synced as readonly OpenFile[]) {
     if (file.commitChanges === file.changes) file.commitChanges = -1;
   }
@@ -92,7 +92,7 @@ export function onCommitEnded(writes: readonly DiskWrite[], synced: readonly Dis
   }
 }
 
-/** Counts an operation on each file. Checks all files first. */
+/** Validates all transfers and files, then increments each file's reference count. */
 export function acquire(
   transfers: readonly (DiskWrite | DiskRead)[],
   files: readonly DiskFile[],
@@ -101,7 +101,7 @@ export function acquire(
     checkOpen(file);
     assert(
       fileOffset >= 0 && bufferOffset >= 0 && length >= 0 && bufferOffset + length <= buffer.length,
-      "a transfer is within its buffer",
+      "the transfer must be within its buffer",
     );
   }
   for (const file of files) checkOpen(file);
@@ -109,7 +109,7 @@ export function acquire(
   for (const file of files) acquireOne(file as OpenFile);
 }
 
-/** Undoes `acquire`. Afterwards a file that is waiting for it can be closed. */
+/** Reverses `acquire`, and lets a pending close proceed. */
 export function release(
   transfers: readonly (DiskWrite | DiskRead)[],
   files: readonly DiskFile[],
@@ -119,7 +119,7 @@ export function release(
 }
 
 function checkOpen(file: DiskFile): void {
-  assert(!(file as OpenFile).closed, `file ${file.name} is still open`);
+  assert(!(file as OpenFile).closed, `file ${file.name} must be open`);
 }
 
 function acquireOne(file: OpenFile): void {

@@ -1,5 +1,5 @@
 /**
- * What the system keeps in memory of files.
+ * Evicts files from the kernel's page cache.
  *
  * @module
  */
@@ -9,8 +9,8 @@ import { openLibc } from "../../world/real/mod.ts";
 const POSIX_FADV_DONTNEED = 4;
 
 /**
- * Makes the system forget what it has in memory of open files, except what it still has to write. Does nothing where the C
- * library can't be called. On another thread, since it takes up to a second for a large store.
+ * Evicts the clean pages of open files from the page cache. Does nothing if libc is unavailable. Runs on another
+ * thread, because it takes up to a second for a large store.
  */
 export async function dropPageCache(descriptors: readonly number[]): Promise<void> {
   const libc = openLibc({

@@ -1,6 +1,6 @@
 /**
- * Small files that are replaced as a whole. Those that this process wrote stay open, so that it can restore
- * them if somebody deletes them. Otherwise no later process could read the data.
+ * Small files that are replaced atomically. Files that this process wrote stay open, so that it can restore them if
+ * they are deleted externally. Without them, the data would be unreadable after a restart.
  *
  * @module
  */
@@ -10,27 +10,27 @@ import type { DiskError } from "../../world/mod.ts";
 import { closeDescriptor, openDescriptor, settle, writeWhole } from "./calls.ts";
 import { diskErrorFrom } from "./disk_errors.ts";
 
-/** The end of the name of a file that is not complete yet. */
+/** File name suffix of a file that is still being written. */
 export const TEMPORARY_SUFFIX = ".tmp";
 
-/** Longer files are written by another thread. For shorter ones the handover takes longer than the write. */
+/** Larger files are written on another thread. For smaller ones, dispatching takes longer than the write. */
 const WRITE_HERE_BYTES_MAX = 64 * 1024;
 
-/** What the disk of these files knows. */
+/** Callbacks of the disk that owns the files. */
 export interface SmallFilesOwner {
-  /** Throws if another process uses the directory by now, or if a sync has failed. */
+  /** Throws if the directory was replaced or a sync has failed. */
   mustTakeChanges(): void;
-  /** Is told of every failure. Returns what to throw. */
+  /** Called for every failure. Returns the error to throw. */
   recordFailure(error: DiskError): DiskError;
 }
 
-/** The small files of one directory. */
+/** Writes and restores the small files of one directory, and owns their descriptors. Used by `DirectoryDisk`. */
 export class SmallFiles {
   readonly #directory: string;
   readonly #owner: SmallFilesOwner;
   /** Descriptors by name. */
   readonly #written = new Map<string, number>();
-  /** Writes run one at a time, so that none closes a descriptor that another one reads from. */
+  /** Tail of the write queue. Writes are serialized, so that none closes a descriptor that another is reading. */
   #last: Promise<unknown> = Promise.resolve();
 
   constructor(directory: string, owner: SmallFilesOwner) {
@@ -43,7 +43,7 @@ export class SmallFiles {
     return this.#inTurn(() => this.#write(name, bytes));
   }
 
-  /** Writes files again that somebody has deleted. After a failure the next check tries again. */
+  /** Rewrites files that were deleted externally. After a failure, the next check retries. */
   async restore(): Promise<void> {
     for (const name of [...this.#written.keys()]) {
       if (await this.#isThere(name)) continue;
@@ -54,7 +54,7 @@ export class SmallFiles {
     }
   }
 
-  /** Deletes any file of the directory. One of these files is restored until its deletion has succeeded. */
+  /** Deletes any file in the directory. A small file remains subject to `restore` until its deletion succeeds. */
   remove(name: string): Promise<void> {
     const unlink = () => fs.promises.rm(`${this.#directory}/${name}`, { force: true });
     if (!this.#written.has(name)) return unlink();
@@ -66,7 +66,7 @@ export class SmallFiles {
     for (const name of [...this.#written.keys()]) this.#keep(name, null);
   }
 
-  /** If that can't be determined, the file counts as existing, and is not written again. */
+  /** Returns true unless the file is known to be missing, so that other errors cause no rewrite. */
   #isThere(name: string): Promise<boolean> {
     return fs.promises.stat(`${this.#directory}/${name}`)
       .then(() => true, (error) => error.code !== "ENOENT");
@@ -88,13 +88,13 @@ export class SmallFiles {
       this.#owner.mustTakeChanges();
       const { O_RDONLY, O_RDWR, O_CREAT, O_TRUNC } = fs.constants;
       const opened = fd = await openDescriptor(temporary, O_RDWR | O_CREAT | O_TRUNC);
-      // `fs.write` would run on this thread, too.
+      // Use `Deno.writeFile`, because `fs.write` would also run on this thread.
       if (bytes.length > WRITE_HERE_BYTES_MAX) {
         await Deno.writeFile(temporary, bytes, { create: false });
       } else writeWhole(opened, { bytes, start: 0, end: bytes.length, fileOffset: 0 });
-      // If this fails, nothing is lost: the former file is still there. Some file systems say only now that they are full.
+      // A failure here loses nothing, because the old file still exists. Some file systems report ENOSPC only now.
       await settle((done) => fs.fsync(opened, done));
-      // ⛔ Before the rename: a failed sync is final, and a missing descriptor must not look like one.
+      // ⛔ Open the directory before the rename. A failed sync is fatal, and EMFILE must not be mistaken for one.
       const parent = directory = await openDescriptor(this.#directory, O_RDONLY);
       await fs.promises.rename(temporary, path);
       this.#keep(name, opened);
@@ -102,7 +102,7 @@ export class SmallFiles {
       op = "sync";
       await settle((done) => fs.fsync(parent, done));
     } catch (error) {
-      // If this process has not opened it, it may belong to another one, which has replaced the directory.
+      // Delete the temporary file only if we opened it. It may belong to a process that replaced the directory.
       const isOurs = fd !== null;
       if (isOurs) await fs.promises.rm(temporary, { force: true }).catch(() => {});
       throw this.#owner.recordFailure(diskErrorFrom(error, op, name));
@@ -123,7 +123,7 @@ function readWhole(fd: number): Uint8Array {
   const bytes = new Uint8Array(fs.fstatSync(fd).size);
   for (let at = 0; at < bytes.length;) {
     const got = fs.readSync(fd, bytes, at, bytes.length - at, at);
-    if (got === 0) throw new Error("the file ends before its size");
+    if (got === 0) throw new Error("unexpected end of file");
     at += got;
   }
   return bytes;

@@ -1,13 +1,12 @@
 /**
- * The disk through io_uring. There are two kinds of commits:
+ * The io_uring disk backend. There are two kinds of commits:
  *
- * - **Short**: one write to one file, and its sync. That is what a node commits unless many of its logs are busy.
- *   The main thread gives both to the kernel itself. That takes two thirds of the processor time of waking another
- *   thread for it.
- * - **Long**: all others, and short ones that the kernel doesn't take. One call into the shim writes and syncs everything,
- *   on a thread of the runtime.
+ * - **Inline**: one write to one file, and its sync. This is the common case unless many logs are busy. The main thread
+ *   submits both requests itself, which takes two thirds of the CPU time of waking another thread.
+ * - **Threaded**: all other commits, and inline commits that the kernel rejects. One shim call on a runtime thread
+ *   performs all writes and syncs.
  *
- * Each batch of reads is one such call, too.
+ * Each batch of reads is also one shim call on a runtime thread.
  *
  * @module
  */
@@ -43,28 +42,28 @@ import {
   release,
 } from "./open_file.ts";
 
-/** Number of requests that the commit ring takes at a time. A larger commit takes several rounds in one call. */
+/** Queue depth of the commit ring. A larger commit takes several submissions within one call. */
 export const COMMIT_RING_ENTRIES = 256;
-/** The same for writes beside commits. */
+/** Queue depth of the ring for writes outside commits. */
 const WRITE_RING_ENTRIES = 64;
-/** The same for reads. */
+/** Queue depth of each read ring. */
 export const READ_RING_ENTRIES = 64;
-/** Number of read batches in flight. Each holds one of the runtime's threads while it waits. */
+/** Maximum number of read batches in flight. Each occupies a runtime thread. */
 const READ_RINGS_MAX = 4;
 
-/** Reads up to this size are first tried on the main thread, from the page cache. That takes 10 µs at most. */
+/** Reads up to this size are first attempted from the page cache on the main thread, which takes at most 10 µs. */
 const CACHED_READ_BYTES_MAX = 64 * 1024;
-/** The same while nothing else is read: then another thread could do nothing at the same time. Takes 0.2 ms at most. */
+/** The size limit when no other read is in flight, so that a thread would add no parallelism. Takes at most 0.2 ms. */
 const SINGLE_READ_BYTES_MAX = 2 * 1024 * 1024;
-/** The same for the number of reads. */
+/** Maximum number of reads in a batch that is attempted from the page cache. */
 const CACHED_READS_MAX = 16;
 /** A commit up to this size goes through the page cache if it does not sync. */
 const CACHED_WRITE_BYTES_MAX = 256 * 1024;
-/** Longer commits are faster in pieces, by another thread. */
+/** Maximum size of an inline commit. Larger commits are faster in chunks, on another thread. */
 const SHORT_COMMIT_BYTES_MAX = 512 * 1024;
-/** Shorter copies are not worth a call into the shim. */
+/** Minimum size of an uncached copy. Smaller copies are not worth a shim call. */
 const UNCACHED_COPY_BYTES_MIN = 4 * 1024;
-/** The longest time that the main thread waits for a short commit, in microseconds. */
+/** Maximum time that the main thread blocks on an inline commit, in microseconds. */
 const SHORT_COMMIT_WAIT_US_MAX = 200;
 
 const EINTR = 4;
@@ -72,13 +71,13 @@ const EAGAIN = 11;
 const EINVAL = 22;
 const EOPNOTSUPP = 95;
 
-/** Tells when a descriptor becomes readable, on the main thread. */
+/** Notifies the main thread when a descriptor becomes readable. */
 export interface Watcher {
-  /** Returns a function that ends this. It may also call `onReady` when nothing has changed. */
+  /** Returns a function that stops watching. `onReady` may be called spuriously. */
   watch(fd: number, onReady: () => void): () => void;
 }
 
-/** A ring and the job that it runs. */
+/** A ring and its reusable I/O batch. */
 interface Worker {
   ring: Ring;
   job: Job;
@@ -89,11 +88,11 @@ interface WaitingReads {
   reads: readonly DiskRead[];
   resolve: () => void;
   reject: (error: unknown) => void;
-  /** It shared a job that failed, so it gets its own job now. */
+  /** Whether the call was part of a failed batch, and must be retried in a batch of its own. */
   alone: boolean;
 }
 
-/** {@link Disk} on the shim. Made by `openDisk`. */
+/** A {@link Disk} based on io_uring. Owns the rings. Created by `openDisk`. */
 export class UringDisk extends DirectoryDisk implements Disk {
   override readonly backend = "io_uring";
   readonly #shim: Shim;
@@ -101,17 +100,17 @@ export class UringDisk extends DirectoryDisk implements Disk {
   readonly #commitJob: Job;
   readonly #cachedJob: Job;
   readonly #idleReaders: Worker[] = [];
-  /** For writes beside commits. Opened by the first of them. */
+  /** The ring for writes outside commits. Opened on first use. */
   #writer: Worker | null = null;
   #readers = 0;
   /** `null` if the kernel is too old. */
   readonly #shortCommits: ShortCommits | null;
-  /** False after a direct write was refused, or if the file system has no `fallocate`. */
+  /** Whether direct writes are enabled. False after one was rejected, or if the file system lacks `fallocate`. */
   #direct = true;
   #waiting: WaitingReads[] = [];
-  /** Keeps a reference to the buffers of the commit in flight, because the kernel reads from them. */
+  /** The writes of the in-flight commit. The reference keeps their buffers alive while the kernel reads them. */
   #committing: readonly DiskWrite[] | null = null;
-  /** The last commit. */
+  /** The promise of the most recent commit. */
   #committed: Promise<void> = Promise.resolve();
 
   constructor(
@@ -149,7 +148,7 @@ export class UringDisk extends DirectoryDisk implements Disk {
     if (writes.length === 0 && syncs.length === 0) return Promise.resolve();
     let opening: Promise<void> | undefined;
     try {
-      assert(this.#committing === null, "one commit is in flight at a time");
+      assert(this.#committing === null, "only one commit may be in flight");
       this.mustTakeChanges();
       opening = this.descriptors.acquire(writes, syncs);
     } catch (error) {
@@ -178,11 +177,11 @@ export class UringDisk extends DirectoryDisk implements Disk {
   }
 
   /**
-   * Through the page cache, on another thread.
+   * Writes through the page cache, on another thread.
    *
-   * ⛔ Never beside a commit to the same file, which may bypass the cache. If somebody reads the file meanwhile, for
-   * example for a backup, the cache may hold both places in one large page. Then the kernel can't drop the old bytes of
-   * the commit, and reports that as a failed sync (EIO).
+   * ⛔ Must not run concurrently with a commit to the same file, which may use direct I/O. If another reader, such as a
+   * backup, reads the file at that time, one large folio may cover both ranges. The kernel then cannot invalidate the
+   * commit's stale cached bytes, and reports that as a failed sync (EIO).
    */
   override async write(writes: readonly DiskWrite[]): Promise<void> {
     this.mustTakeChanges();
@@ -194,7 +193,7 @@ export class UringDisk extends DirectoryDisk implements Disk {
       await this.#writeCached(writes.filter(({ file }) => !busy.has(file)));
       const later = writes.filter(({ file }) => busy.has(file));
       if (later.length === 0) return;
-      await committed.catch(() => {}); // its caller learns of a failure
+      await committed.catch(() => {}); // the commit's caller handles a failure
       await this.#writeCached(later);
     } finally {
       markWritten(writes);
@@ -206,7 +205,7 @@ export class UringDisk extends DirectoryDisk implements Disk {
     if (writes.length === 0) return;
     const writer = this.#writer ??= this.#openWriter();
     if (writer === null) {
-      // No memory or no descriptor for another ring.
+      // No memory or descriptor is available for another ring, so write synchronously.
       for (const write of writes) this.writeHere(write);
       return;
     }
@@ -245,13 +244,13 @@ export class UringDisk extends DirectoryDisk implements Disk {
     this.#direct = false;
   }
 
-  /** Does any commit, on another thread. */
+  /** Performs a threaded commit. */
   async #commitLong(writes: readonly DiskWrite[], syncs: readonly DiskFile[]): Promise<void> {
     let failure: JobFailure | null | undefined;
     try {
       failure = await this.#runCommit(writes, syncs);
       if (failure?.op === "write" && failure.errno === EINVAL && this.#direct) {
-        // The file system allows direct writes, but requires another alignment.
+        // The file system supports direct writes, but requires a different alignment.
         this.#direct = false;
         failure = await this.#runCommit(writes, syncs);
       }
@@ -276,7 +275,7 @@ export class UringDisk extends DirectoryDisk implements Disk {
     const job = this.#commitJob;
     job.clear();
     let mayBeDirect = this.#direct;
-    // Without a sync nobody waits for the device: a copy into the page cache is enough.
+    // Without a sync, nothing waits for the device, so a copy to the page cache is enough.
     if (syncs.length === 0 && lengthOf(writes) <= CACHED_WRITE_BYTES_MAX) mayBeDirect = false;
     for (const write of writes) {
       const { handle, directFd } = write.file as OpenFile;
@@ -288,7 +287,7 @@ export class UringDisk extends DirectoryDisk implements Disk {
     return job.failure();
   }
 
-  /** Tries to read from the page cache. For small reads that is cheaper than waking another thread. */
+  /** Attempts the reads from the page cache. For small reads, this is cheaper than waking another thread. */
   #maybeReadCached(reads: readonly DiskRead[]): boolean {
     const lengthBytes = lengthOf(reads);
     const isAlone = this.#idleReaders.length === this.#readers;
@@ -312,11 +311,11 @@ export class UringDisk extends DirectoryDisk implements Disk {
     this.#readers++;
   }
 
-  /** Gives waiting calls to an idle ring, as many in one job as fit into it. */
+  /** Dispatches as many waiting calls as fit into one batch to an idle ring. */
   #maybeRead(): void {
     if (this.#waiting.length === 0) return;
     if (this.#idleReaders.length === 0 && this.#readers < READ_RINGS_MAX) {
-      // If no further ring can be opened (memory, descriptors), the existing ones must do.
+      // If another ring cannot be opened (no memory or descriptors), continue with the existing ones.
       const opened = this.#shim.openRing(READ_RING_ENTRIES);
       if (opened.ok) this.#addReader(opened.ring);
     }
@@ -346,7 +345,7 @@ export class UringDisk extends DirectoryDisk implements Disk {
     const failure = job.failure();
     this.#idleReaders.push(reader);
     if (failure !== null && batch.length > 1) {
-      // One bad block must not fail the calls that share its job, so each is tried again alone.
+      // One bad block must not fail the other calls in its batch, so retry each call separately.
       this.#waiting.unshift(...batch.map((call) => ({ ...call, alone: true })));
     } else {
       let index = 0;
@@ -361,17 +360,17 @@ export class UringDisk extends DirectoryDisk implements Disk {
   }
 }
 
-/** How a short commit ended. `repeat`: it must be done again, as a long one. */
+/** The outcome of an inline commit. `repeat` means that it must be retried as a threaded commit. */
 export type ShortOutcome = "done" | "repeat" | { op: "write" | "sync"; errno: number };
 
-/** The short commits of one disk. There is one at a time. */
+/** Runs the inline commits of one `UringDisk`, one at a time. Owns the `DurableWriter`. */
 export class ShortCommits {
   readonly #writer: Pick<DurableWriter, "fd" | "start" | "result" | "finished" | "close">;
-  /** Without a watcher, another thread is only slower if the main thread can wait in place. */
+  /** Set only if there is no watcher. An inline commit is then faster only if the main thread can block on it. */
   readonly #wait: AdaptiveWait | null;
   readonly #unwatch: (() => void) | undefined;
   #onDone: ((outcome: ShortOutcome) => void) | null = null;
-  /** The kernel or the file system has no such writes. */
+  /** Whether the kernel or the file system has rejected inline commits as unsupported. */
   #isRefused = false;
 
   constructor(
@@ -387,7 +386,7 @@ export class ShortCommits {
     this.#wait = watcher === null ? new AdaptiveWait(clock) : null;
   }
 
-  /** Starts the commit, or returns false if it isn't a short one. Calls `onDone` once, possibly before it returns. */
+  /** Starts an inline commit, or returns false if it is not eligible. Calls `onDone` once, possibly synchronously. */
   start(
     writes: readonly DiskWrite[],
     syncs: readonly DiskFile[],
@@ -417,7 +416,7 @@ export class ShortCommits {
   }
 
   #onReady(): void {
-    // `null`: the result was there at once.
+    // `#onDone` is `null` if the commit already completed in `start`.
     if (this.#onDone !== null) this.#finish(this.#writer.result());
   }
 
@@ -428,7 +427,7 @@ export class ShortCommits {
     onDone(this.#outcomeOf(result));
   }
 
-  /** ⛔ A failed sync is final. A write may be repeated if its failure says nothing about the disk. */
+  /** ⛔ A failed sync is never retried. A write is retried only if its error does not indicate a disk fault. */
   #outcomeOf(result: Exclude<DurableResult, "running">): ShortOutcome {
     if (result === "done") return result;
     if (result === "refused") return "repeat";

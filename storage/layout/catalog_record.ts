@@ -1,26 +1,28 @@
 /**
- * The catalog: what the journal (log id 1) says about logs and their extents. The journal also has
- * records that are not in their logs' extents yet (writing/journal.ts).
+ * The catalog: the records in the journal (log id 1) that describe logs and their extents. The journal also holds data
+ * records that are not yet in their logs' extents (writing/journal.ts).
  *
- * Catalog records go to disk in the same commit as the frames that need them, or in the next one, if the
- * journal has the frames' records as well (writing/record_mover.ts). If a crash loses an extent's record, the
- * extent is free, and so are its frames: no acknowledged record is only there. If the record survives
- * without the frames, the extent is empty. Space that a record frees is reused only
- * after that record is synced.
+ * A catalog record is written in the same commit as the frames that depend on it. It may be written in the next commit
+ * if the journal also holds those frames' records (writing/record_mover.ts). If a crash loses an extent's catalog
+ * record, the extent is free again, and no acknowledged record existed only there. If the catalog record survives
+ * without the frames, the extent is empty. Space that a record frees is reused only after that record is synced.
  *
  * | bytes | field |
  * | ----- | ----- |
  * | 1 + 4 | kind · log id |
- * | … | 1 log created: name (4 + n), own durability? (1), durability (5, if it has one) |
+ * | … | 1 log created: name (4 + n), has durability? (1), durability (5, optional) |
  * | … | 2 log deleted |
- * | … | 3 extent added: file (4), start (8), size (8), generation (4), first (24), and of the log's previous extent: the size that it keeps + 1, 0 where there was none (8), used bytes (8), last control + 1 (8) |
- * | … | 4 tail cut: point (24), extents that stay (4), the size (8), used bytes (8), last control + 1 (8) that the last of them keeps |
- * | … | 5 head trimmed: point (24), extents that go (4) |
- * | … | 6 data: position (8), offset (8), records (4), entries (4), position up to which the log was synced in its extents (8), packed records (journal.ts). Without records: the log was written up to there in its extents |
+ * | … | 3 extent added: file (4), start (8), size (8), generation (4), first point (24); then, for the log's |
+ * |   | previous extent: new size + 1, or 0 if there is none (8), used bytes (8), last control + 1 (8) |
+ * | … | 4 tail truncated: point (24), number of remaining extents (4); then, for the last of them: |
+ * |   | size (8), used bytes (8), last control + 1 (8) |
+ * | … | 5 head trimmed: point (24), number of removed extents (4) |
+ * | … | 6 data: position (8), offset (8), records (4), entries (4), the log's synced position in its extents (8), |
+ * |   | encoded records (journal.ts). With no records, it states that the extents were written up to `position` |
  *
- * An extent's journal epoch is that of the frame with its record. A checkpoint is taken from memory,
- * where a change shows before its record is written. So it may include records that follow it in the
- * journal. Applying a record twice changes nothing.
+ * An extent's journal epoch is that of the frame that contains its record. A checkpoint is a snapshot of memory, where
+ * a change is visible before its record is written, so it may already reflect later journal records. Applying a record
+ * is therefore idempotent.
  *
  * @module
  */
@@ -64,8 +66,8 @@ export type CatalogRecord =
     generation: number;
     first: LogPoint;
     /**
-     * The previous extent shrinks to `previousBytes`, of which frames use `previousUsedBytes`. −1: there
-     * was none. (If replay knows one, it was trimmed; the record of that follows.)
+     * The previous extent shrinks to `previousBytes`, of which frames use `previousUsedBytes`. −1 if there was no
+     * previous extent. If replay still has one, it was trimmed, and the trim record follows.
      */
     previousBytes: number;
     previousUsedBytes: number;
@@ -82,21 +84,21 @@ export type CatalogRecord =
   }
   | { kind: "headTrimmed"; logId: number; start: LogPoint; extents: number }
   /**
-   * Without records: the log has some in its own extents, up to this position, that were never in the journal. Records of
-   * logs in the journal are written and read by themselves: see {@link DataRecords}.
+   * A data record with no payload. It states that the log's extents contain records up to this position that were never
+   * journaled. Data records with a payload have their own codec: see {@link DataRecords}.
    */
   | { kind: "data" } & DataFields;
 
-/** Bytes of a data record before the packed records. */
+/** Size of a data record's header, in bytes. */
 export const DATA_RECORD_BYTES = 1 + 4 + 8 + 8 + 4 + 4 + 8;
 const DATA_KIND = 6;
 
-/** Bytes of a packed extent record. So much must stay free in a journal extent to link the next one. */
+/** Size of an encoded extent record. Each journal extent reserves this much space for the link to the next one. */
 export const EXTENT_RECORD_BYTES = 1 + 4 + 4 + 8 + 8 + 4 + 24 + 24;
 
 type RecordOf<Kind extends CatalogRecord["kind"]> = Extract<CatalogRecord, { kind: Kind }>;
 
-/** What follows the kind, which is the place in this table, from 1 on. */
+/** The fields of each record kind. A kind's tag on disk is its 1-based index in this table. */
 const FIELDS: { readonly [Kind in CatalogRecord["kind"]]: Field<Omit<RecordOf<Kind>, "kind">> } = {
   created: struct({ logId: u32, name: string, durability: orNull(DURABILITY) }),
   deleted: struct({ logId: u32 }),
@@ -131,14 +133,14 @@ const FIELDS: { readonly [Kind in CatalogRecord["kind"]]: Field<Omit<RecordOf<Ki
 };
 const KINDS = Object.keys(FIELDS) as CatalogRecord["kind"][];
 
-/** Appends a record's bytes. */
+/** Encodes a record and appends it to `out`. */
 export function encodeCatalogRecord(out: ByteWriter, record: CatalogRecord): void {
   out.u8(KINDS.indexOf(record.kind) + 1);
-  // Unchecked cast: TypeScript can't relate a tag to the fields of that tag.
+  // Unchecked cast: TypeScript cannot correlate the tag with its fields.
   FIELDS[record.kind].write(out, record as never);
 }
 
-/** Writes the header of a data record. The packed records follow it. */
+/** Writes the header of a data record. The encoded log records follow it. */
 export function writeDataRecord(view: DataView, at: number, fields: DataFields): void {
   view.setUint8(at, asU8(DATA_KIND));
   view.setUint32(at + 1, asU32(fields.logId), true);
@@ -149,7 +151,7 @@ export function writeDataRecord(view: DataView, at: number, fields: DataFields):
   putU64(view, at + 29, fields.extentsSyncedPosition);
 }
 
-/** Reads the header of a data record, which the packed records follow. `null`: this is another kind of record. */
+/** Reads the header of a data record. Returns `null` for other record kinds. */
 export function readDataRecord(
   view: DataView,
   { start: at, end }: { start: number; end: number },
@@ -165,25 +167,25 @@ export function readDataRecord(
   };
 }
 
-/** Decodes any record but those with data: see {@link readDataRecord}. @throws {MalformedError} */
+/** Decodes a catalog record. For data records with a payload, use {@link readDataRecord}. @throws {MalformedError} */
 export function decodeCatalogRecord(bytes: Uint8Array): CatalogRecord {
   const from = new ByteReader(bytes);
   const kind = KINDS[from.u8() - 1];
-  if (kind === undefined) throw new MalformedError("a catalog record of unknown kind");
+  if (kind === undefined) throw new MalformedError("unknown catalog record kind");
   return { kind, ...FIELDS[kind].read(from) } as CatalogRecord;
 }
 
-/** Applies catalog records, in order, to the logs of an image. */
+/** Replays catalog records, in order, onto a checkpoint's image. Used by recovery. */
 export class CatalogReplay {
   readonly image: StoreImage;
-  /** By log id, in order: records in the journal that are not known to be in the log's extents. */
+  /** Journaled records that are not known to be in their log's extents, by log id and in order. */
   readonly journaled = new Map<number, DataRecords[]>();
-  /** Records are joined up to this size. */
+  /** Maximum size up to which consecutive data records are merged. */
   readonly #joinedBytesMax: number;
   readonly #logs = new Map<number, LogImage>();
   /** The ids of the checkpoint's logs, by name. */
   readonly #ids = new Map<string, number>();
-  /** The cold logs that records change or delete, with the changes that wait for their extents. */
+  /** Changes to cold logs, deferred until the logs' extents are loaded. */
   readonly #deferred = new Map<LogImage, (() => void)[]>();
 
   constructor(image: StoreImage, { joinedBytesMax }: { joinedBytesMax: number }) {
@@ -199,13 +201,13 @@ export class CatalogReplay {
     return this.#logs.get(logId);
   }
 
-  /** `journalEpoch`: of the frame that has the record. @throws {MalformedError} */
+  /** Applies a record. `journalEpoch` is that of the frame that contains it. @throws {MalformedError} */
   apply(record: CatalogRecord, journalEpoch: number): void {
     const { image } = this;
     if (record.kind === "created") {
       image.nextLogId = Math.max(image.nextLogId, record.logId + 1);
       if (this.#logs.has(record.logId)) return;
-      // ⛔ Deleted when the checkpoint was taken, which has a newer log of this name already.
+      // ⛔ The log was deleted before the checkpoint, which already contains a newer log with the same name.
       if ((this.#ids.get(record.name) ?? 0) > record.logId) return;
       this.#logs.set(record.logId, newLogImage(record.logId, record.name, record.durability));
       return;
@@ -225,7 +227,7 @@ export class CatalogReplay {
         addExtent(log, record, journalEpoch);
         return;
       case "tailTruncated":
-        // All records that stay were moved to the log's extents before.
+        // All retained records were moved to the log's extents before the truncation.
         this.journaled.delete(record.logId);
         truncateLogTail(log, record);
         return;
@@ -234,11 +236,11 @@ export class CatalogReplay {
     }
   }
 
-  /** Applies a data record. Copies its packed records. @throws {MalformedError} */
+  /** Applies a data record, and copies its payload. @throws {MalformedError} */
   applyData(fields: DataFields, bytes: Uint8Array): void {
     const { logId, position, count } = fields;
     const data = this.journaled.get(logId);
-    // Nearly always. There may be a million of them, so this looks at nothing else.
+    // Fast path for the common case, because there may be a million data records.
     const last = data?.at(-1);
     const bytesMax = this.#joinedBytesMax;
     if (last?.isFollowedBy(fields, { bytes: bytes.length, bytesMax })) {
@@ -249,7 +251,7 @@ export class CatalogReplay {
       const copy = bytes.slice();
       return this.#defer(log, () => this.applyData(fields, copy));
     }
-    // It may be in the log's extents already, according to the checkpoint.
+    // Skip records that the checkpoint shows to be in the log's extents already.
     if (log === null || position + count <= log.known.position) return;
     const next = new DataRecords(fields);
     next.add(bytes, fields);
@@ -257,16 +259,16 @@ export class CatalogReplay {
     else data.push(next);
   }
 
-  /** The cold logs whose records wait. Give them their extents, and call {@link applyDeferred} for each. */
+  /** Cold logs with deferred records. Load their extents, then call {@link applyDeferred} for each. */
   get deferredLogs(): LogImage[] {
     return [...this.#deferred.keys()];
   }
 
-  /** Applies the records of a log that was cold. @throws {MalformedError} */
+  /** Applies the deferred records of a log whose extents are now loaded. @throws {MalformedError} */
   applyDeferred(log: LogImage): void {
     for (const change of this.#deferred.get(log)!) change();
     this.#deferred.delete(log);
-    // The journal may delete terabytes, and the caller still has these logs.
+    // Release the extents of a deleted log. The caller still references it, and the journal may delete terabytes.
     if (!this.#logs.has(log.id)) log.extents = [];
   }
 
@@ -277,18 +279,18 @@ export class CatalogReplay {
   }
 
   /**
-   * `null`: the log was deleted when the checkpoint was taken, and its record was written after that.
+   * Returns `null` if the log was already deleted in the checkpoint, and the record was written after the checkpoint.
    *
-   * @throws {MalformedError} if there was never such a log.
+   * @throws {MalformedError} if the log never existed.
    */
   #logOf(logId: number): LogImage | null {
     const log = this.#logs.get(logId);
     if (log !== undefined) return log;
     if (logId < this.image.nextLogId) return null;
-    throw new MalformedError(`no log has id ${logId}`);
+    throw new MalformedError(`unknown log id ${logId}`);
   }
 
-  /** The image after all applied records. */
+  /** Returns the image with all records applied. */
   finish(): StoreImage {
     return { ...this.image, logs: [...this.#logs.values()] };
   }
@@ -298,7 +300,7 @@ function addExtent(log: LogImage, record: RecordOf<"extent">, journalEpoch: numb
   const last = log.extents.at(-1);
   if (last !== undefined && record.previousBytes >= 0) {
     last.sizeBytes = record.previousBytes;
-    // Not applied yet: recovery scans the extent from where the checkpoint ended, unless a cut says it need not.
+    // Save these without applying them. Recovery scans from the checkpoint's end unless a truncation follows.
     last.closed = { usedBytes: record.previousUsedBytes, lastControl: record.previousLastControl };
   }
   // An extent that was never written is dropped.
@@ -309,7 +311,7 @@ function addExtent(log: LogImage, record: RecordOf<"extent">, journalEpoch: numb
 }
 
 function truncateLogTail(log: LogImage, record: RecordOf<"tailTruncated">): void {
-  // The checkpoint was written after this cut and a trim behind it, but before the journal had them. So it has both.
+  // The checkpoint already reflects this truncation and a later trim: it was taken before they reached the journal.
   if (record.extents > log.extents.length) return;
   log.extents.length = record.extents;
   for (const extent of log.extents) Object.assign(extent, extent.closed);
@@ -320,7 +322,7 @@ function truncateLogTail(log: LogImage, record: RecordOf<"tailTruncated">): void
     last.lastControl = record.lastControl;
     last.hasStaleTail = true;
   }
-  // Everything before the cut was synced before the cut was written.
+  // Everything before the truncation point was synced before this record was written.
   log.known = { ...record.end };
   log.damage = log.damage.filter(({ first }) => first.position < record.end.position);
 }
@@ -328,7 +330,7 @@ function truncateLogTail(log: LogImage, record: RecordOf<"tailTruncated">): void
 function trimHead(log: LogImage, record: RecordOf<"headTrimmed">): void {
   if (record.start.position <= log.start.position) return;
   if (record.extents > log.extents.length) {
-    throw new MalformedError("a trim of extents that do not exist");
+    throw new MalformedError("trim record removes more extents than the log has");
   }
   log.extents.splice(0, record.extents);
   log.start = { ...record.start };

@@ -1,8 +1,8 @@
 /**
- * The checkpoint: a small file with everything that recovery needs, except the newest records.
+ * The checkpoint: a small file with all the state that recovery needs, except the newest records.
  *
- * Two files take turns (`checkpoint-a`, `checkpoint-b`), and each is replaced as a whole. If one is
- * corrupt, recovery scans more and loses nothing: the journal reaches back to the older of the two.
+ * Checkpoints alternate between `checkpoint-a` and `checkpoint-b`, and each file is replaced atomically. If one is
+ * corrupt, recovery scans more but loses nothing, because the journal is retained back to the older one.
  *
  * | bytes | field |
  * | ----- | ----- |
@@ -12,19 +12,21 @@
  * | 8 + 4 + n | sequence · store id |
  * | 4 + 4 + 4 + 4 | salt · journal epoch · next generation · next log id |
  * | 1 + 4 + n + 5 | 1: clean, 0: not clean · boot id · durability |
- * | 4 | logs |
- * | … | each: id (4), name (4 + n), own durability? (1), durability (5, if it has one), uncertain? (1), start (24), known (24) |
- * | … | number of its extents (4), each: file (4), start (8), size (8), journal epoch (4), generation (4), first (24), used (8), last control + 1 (8), stale rest? (1) |
- * | … | number of its damaged ranges (4), each: file (4), file offset (8), first (24), next (24) |
- * | 1 | is there a cold list (cold_record.ts)? |
- * | 4 + 8 + 4 + 4 + n | if so: its generation · length · records · a bit for each record whose log exists |
+ * | 4 | number of logs |
+ * | … | each: id (4), name (4 + n), has durability? (1), durability (5, optional), uncertain? (1), |
+ * |   | start (24), known (24) |
+ * | … | number of extents (4), each: file (4), start (8), size (8), journal epoch (4), generation (4), first (24), |
+ * |   | used (8), last control + 1 (8), stale tail? (1) |
+ * | … | number of corrupt ranges (4), each: file (4), file offset (8), first (24), next (24) |
+ * | 1 | has a cold list (cold_record.ts)? |
+ * | 4 + 8 + 4 + 4 + n | if so: generation · length · number of records · one live bit per record |
  *
- * The format version is about the whole directory. Raise it with any change of what is on disk. A process writes both
- * checkpoints before its first record, so an older program refuses the directory, and doesn't take new records for a
- * torn write.
+ * The format version covers the entire directory, so increment it for any change to the on-disk format. A process
+ * writes both checkpoints before its first record. An older version therefore rejects the directory instead of
+ * mistaking new records for a torn write.
  *
- * A point (24) is position, offset and payload bytes; a durability (5) is 0, 1 or 2 for `each`, `none` and
- * `ms`, and the milliseconds.
+ * A point (24) consists of position, offset and payload bytes. A durability (5) is a tag (0 `each`, 1 `none`, 2 `ms`),
+ * followed by the interval in milliseconds.
  *
  * @module
  */
@@ -59,9 +61,9 @@ import type {
   StoreImage,
 } from "./store_image.ts";
 
-/** The two files. A checkpoint's sequence number decides which one it goes to. */
+/** The two checkpoint files. The sequence number selects the file. */
 export const CHECKPOINT_NAMES = ["checkpoint-a", "checkpoint-b"] as const;
-/** The version that this program reads and writes. */
+/** The on-disk format version that this build reads and writes. */
 export const FORMAT_VERSION = 1;
 
 const MAGIC = new TextEncoder().encode("WALRUSCP");
@@ -69,11 +71,11 @@ const CRC_AT = MAGIC.length;
 const VERSION_AT = CRC_AT + 4;
 const BODY_AT = VERSION_AT + 4;
 
-/** A point of a log. */
+/** Codec for a {@link LogPoint}. */
 export const POINT: Field<LogPoint> = struct({ position: u64, offset: u64, payload: u64 });
-/** A number from −1 on. −1: there is none. */
+/** Codec for an integer ≥ −1, where −1 means "none". */
 export const ORDINAL: Field<number> = mapped(u64, { from: (n: number) => n + 1, to: (n) => n - 1 });
-/** See the table above. */
+/** Codec for a durability mode: a tag and an interval in milliseconds. */
 export const DURABILITY: Field<Durability> = mapped(
   struct<{ kind: number; ms: number }>({ kind: u8, ms: u32 }),
   {
@@ -82,7 +84,7 @@ export const DURABILITY: Field<Durability> = mapped(
         ? { kind: 2, ...durability }
         : { kind: durability === "each" ? 0 : 1, ms: 0 },
     to({ kind, ms }) {
-      if (kind > 2) throw new MalformedError(`no durability is ${kind}`);
+      if (kind > 2) throw new MalformedError(`unknown durability tag ${kind}`);
       return kind === 0 ? "each" : kind === 1 ? "none" : { ms };
     },
   },
@@ -142,15 +144,15 @@ const LOG = struct<Omit<LogImage, "cold">>({
 const COLD_LIST = orNull(
   struct<ColdListImage>({ generation: u32, lengthBytes: u64, records: u32, live: byteString }),
 );
-/** The length of an {@link EXTENT}, and the places of its start and size in it. */
+/** Size of an encoded {@link EXTENT}, and the offsets of its start and size fields. */
 const EXTENT_BYTES = 69, EXTENT_START_AT = 4, EXTENT_SIZE_AT = 12;
 
-/** Decodes what {@link encodeLog} wrote. @throws {MalformedError} */
+/** Decodes the output of {@link encodeLog}. @throws {MalformedError} */
 export function decodeLog(encoded: Uint8Array): LogImage {
   return LOG.read(new ByteReader(encoded));
 }
 
-/** The same, but it only tells `onExtent` where the extents are. A start does this for millions of them. */
+/** Like {@link decodeLog}, but only reports each extent's location to `onExtent`. Startup visits millions of them. */
 export function decodeLogWithoutExtents(
   encoded: Uint8Array,
   onExtent: (fileNumber: number, start: number, sizeBytes: number) => void,
@@ -168,7 +170,7 @@ function u64At(source: Uint8Array, at: number): number {
   return joinHalves(getU32(source, at), getU32(source, at + 4));
 }
 
-/** Writes what {@link LOG} reads. With thousands of logs, the table would take a tenth of a busy node's time. */
+/** Hand-written encoder for {@link LOG}. With thousands of logs, the generic one would use 10% of a busy node's CPU. */
 export function encodeLog(out: ByteWriter, log: LogImage): void {
   const { damage, durability, extents } = log;
   out.u32(log.id).string(log.name).bool(durability !== null);
@@ -191,10 +193,10 @@ function writePoint(out: ByteWriter, { offset, payload, position }: Readonly<Log
   out.u64(position).u64(offset).u64(payload);
 }
 
-/** A store's image whose logs are described one by one, when they are asked for. */
+/** A store image whose log images are produced on demand. */
 export type LazyStoreImage = Omit<StoreImage, "logs"> & { logs: Iterable<LogImage> };
 
-/** The bytes of a checkpoint. */
+/** Encodes a checkpoint. */
 export function encodeCheckpoint(image: LazyStoreImage, crc: Crc32c): Uint8Array {
   const steps = encodeInSteps(image, { crc, logsPerStep: Infinity, out: new ByteWriter(512) });
   for (;;) {
@@ -203,7 +205,7 @@ export function encodeCheckpoint(image: LazyStoreImage, crc: Crc32c): Uint8Array
   }
 }
 
-/** Like {@link encodeCheckpoint}, for callers that let others run after each step. The result is a view of `out`. */
+/** Like {@link encodeCheckpoint}, but lets the caller yield between steps. The result is a view of `out`. */
 export function* encodeInSteps(
   image: LazyStoreImage,
   { crc, logsPerStep, out }: { crc: Crc32c; logsPerStep: number; out: ByteWriter },
@@ -219,7 +221,7 @@ export function* encodeInSteps(
     encodeLog(out, log);
     if (++count % logsPerStep === 0) yield;
   }
-  // ⛔ In the same turn as the end of `logs`. A log that is thawed between two steps is then in exactly one of them.
+  // ⛔ Don't yield after the last log. A log that becomes warm between steps must be in exactly one of the two lists.
   COLD_LIST.write(out, image.coldList ?? null);
   const bytes = out.view;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
@@ -229,9 +231,9 @@ export function* encodeInSteps(
 }
 
 /**
- * Decodes a checkpoint; `null` if the bytes are damaged.
+ * Decodes a checkpoint. Returns `null` if it is corrupt.
  *
- * @throws {ForeignDirectoryError} if it is valid and has another format.
+ * @throws {ForeignDirectoryError} if it is valid but has a different format version.
  */
 export function decodeCheckpoint(
   bytes: Uint8Array,
@@ -244,8 +246,8 @@ export function decodeCheckpoint(
   const version = view.getUint32(VERSION_AT, true);
   if (version !== FORMAT_VERSION) {
     throw new ForeignDirectoryError(
-      `${name} has format version ${version}, this program reads version ${FORMAT_VERSION}: it was written by ` +
-        `another version of Walrus. Start that one, or choose another data directory.`,
+      `${name} has format version ${version}, but this version of Walrus supports only ${FORMAT_VERSION}. ` +
+        `Use the version of Walrus that wrote it, or choose another data directory.`,
     );
   }
   try {
@@ -259,17 +261,17 @@ export function decodeCheckpoint(
   }
 }
 
-/** A valid checkpoint with another head. */
+/** Re-encodes a valid checkpoint with a different clean flag and boot id. */
 export function changeCheckpoint(
   { name, bytes }: { name: string; bytes: Uint8Array },
   { crc, ...head }: { crc: Crc32c; isClean: boolean; bootId: string },
 ): Uint8Array {
   const image = decodeCheckpoint(bytes, { name, crc });
-  assert(image !== null, "a checkpoint that was read before is valid");
+  assert(image !== null, "a previously decoded checkpoint must be valid");
   return encodeCheckpoint({ ...image, ...head }, crc);
 }
 
-/** Whether a file begins like a checkpoint, whole or not. */
+/** Returns whether the bytes start with the checkpoint magic. Does not validate the remainder. */
 export function isCheckpoint(bytes: Uint8Array): boolean {
   return MAGIC.every((byte, at) => bytes[at] === byte);
 }

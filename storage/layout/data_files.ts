@@ -1,5 +1,5 @@
 /**
- * All data files of a store, and the allocator of extents in them.
+ * The data files of a store, and the extent allocator.
  *
  * @module
  */
@@ -27,12 +27,12 @@ export interface ByteRange {
   readonly length: number;
 }
 
-/** The name of the data file with that number. */
+/** Returns the name of the data file with the given number. */
 export function dataFileName(number: number): string {
   return NAME_PREFIX + String(number).padStart(NUMBER_DIGITS, "0");
 }
 
-/** The number in a data file's name; `null` for other names. */
+/** Parses the number from a data file's name. Returns `null` for other names. */
 export function dataFileNumber(name: string): number | null {
   const match = /^data-(\d{8,10})$/.exec(name);
   if (match === null) return null;
@@ -40,33 +40,33 @@ export function dataFileNumber(name: string): number | null {
   return number >= 1 && number < 2 ** 32 ? number : null;
 }
 
-/** A data file. */
+/** The in-memory state of one data file: its free space, holes and sync status. */
 export class DataFile {
   readonly number: number;
-  /** `null`: extents refer to the file, but it is missing. No store opens then; it can only be looked at. */
+  /** `null` if extents reference the file but it is missing. The store can then be inspected, but not opened. */
   readonly disk: DiskFile | null;
-  /** Which file it says that it is: see {@link decodeFileFooter}. */
+  /** The identity in the file's footer. See {@link decodeFileFooter}. */
   readonly identity: ReturnType<typeof decodeFileFooter>;
-  /** Space that no extent has, and that is allocated in the file system. */
+  /** Space that belongs to no extent and is allocated in the file system. */
   readonly free: FreeSpace;
-  /** Space that no extent has, and that may not be allocated. ⛔ It becomes `free` only through `DataFiles.fillHole`. */
+  /** Space that belongs to no extent and may be unallocated. ⛔ Only `DataFiles.fillHole` may move it to `free`. */
   readonly holes: FreeSpace = new FreeSpace(0);
-  /** Ranges that may hold deleted data, whoever has them now. The next pass of the eraser erases them. */
+  /** Ranges that may contain deleted data, regardless of their current owner. The next eraser pass erases them. */
   readonly stale: FreeSpace = new FreeSpace(0);
-  /** The stale ranges that the running pass has yet to erase. */
+  /** Stale ranges that the current eraser pass has not erased yet. */
   readonly erasing: FreeSpace = new FreeSpace(0);
-  /** The space of cold logs. Their extents aren't in memory, and a record of them may get lost. */
+  /** Space of cold logs. It is tracked here because their extents are not in memory and their records can be lost. */
   readonly cold: FreeSpace = new FreeSpace(0);
-  /** Written since its last sync. */
+  /** Whether the file was written since its last sync. */
   isDirty = false;
-  /** Changes when a write begins, and when it ends. If it does not change during a sync, that has covered everything. */
+  /** Incremented when a write starts and when it ends. If it is unchanged across a sync, the file is clean. */
   writes = 0;
-  /** The last cycle of one of its store's {@link WriteList}s that wrote to it. */
+  /** Token of the last {@link WriteList} cycle that wrote to this file. */
   listedIn: object | null = null;
-  /** As far as this process knows, bytes from here on were never written: see `zeroAheadBytes`. */
+  /** Offset from which the file is assumed never to have been written. See `zeroAheadBytes`. */
   writtenBytes = 0;
 
-  /** @param longBytesMin The shortest free range that every log can use. */
+  /** @param longBytesMin Minimum size of a free range that any log can use. */
   constructor(
     number: number,
     disk: DiskFile | null,
@@ -82,11 +82,11 @@ export class DataFile {
   get name(): string {
     return dataFileName(this.number);
   }
-  /** Room for extents. */
+  /** Space available to extents, excluding the footer. */
   get sizeBytes(): number {
     return Math.max(0, (this.disk?.sizeBytes ?? 0) - FILE_FOOTER_BYTES);
   }
-  /** Call it before and after a write. */
+  /** Must be called before and after each write. */
   recordWrite(): void {
     this.isDirty = true;
     this.writes++;
@@ -101,7 +101,7 @@ export class DataFile {
     return this.stale.overlaps(start, end) || this.erasing.overlaps(start, end);
   }
 
-  /** `[start, end)` has only zeroes now. */
+  /** Records that `[start, end)` no longer contains deleted data. */
   markErased(start: number, end: number): void {
     this.stale.claim(start, end);
     this.erasing.claim(start, end);
@@ -116,26 +116,26 @@ export class DataFile {
   }
 }
 
-/** Number of extents of the largest size for which holes are filled at a time. */
+/** Amount of hole space to fill at a time, in maximum-size extents. */
 const FILLED_EXTENTS = 4;
-/** Number of files that are opened at the same time. */
+/** Number of files that are opened concurrently. */
 const OPENED_AT_ONCE = 32;
-/** Number of the newest files that a start opens for use. Older ones get their descriptors when they are used. */
+/** Number of newest files that are opened at startup. Older files get their descriptors on first use. */
 const OPENED_FILES_MAX = 128;
 
-/** The data files in ascending order of their numbers, and their allocator. */
+/** Owns a store's data files, and allocates extents in them (first fit, in ascending file order). */
 export class DataFiles {
   readonly #disk: ReadableDisk;
-  /** The same disk, as soon as files may be created and deleted. */
+  /** The same disk as `#disk`. `null` until files may be created and deleted. */
   #writable: Disk | null = null;
   #storeId = "";
   readonly #limits: StorageLimits;
   readonly #byNumber = new Map<number, DataFile>();
   /** The files that may have free space or holes. In a large store most files are full. */
   readonly #maybeWithSpace = new Set<DataFile>();
-  /** The same in ascending order; `null` after a file was added. */
+  /** Cached sorted copy of `#maybeWithSpace`, or `null` if it must be rebuilt. */
   #withSpace: DataFile[] | null = null;
-  /** The sizes of the directory's other files when it was opened, by name. */
+  /** Sizes of the directory's other files at open time, by name. */
   readonly otherFiles: Map<string, number> = new Map();
   #nextNumber = 1;
   #totalBytes = 0;
@@ -145,7 +145,7 @@ export class DataFiles {
     this.#limits = limits;
   }
 
-  /** Opens the data files of the directory. None can be created or deleted before {@link allowChanges}. */
+  /** Opens the directory's data files. No file can be created or deleted until {@link allowChanges} is called. */
   static async open(disk: ReadableDisk, limits: StorageLimits): Promise<DataFiles> {
     const files = new DataFiles(disk, limits);
     const ascending: number[] = [];
@@ -163,7 +163,7 @@ export class DataFiles {
         onFile(file, tail) {
           const identity = tail === null ? null : decodeFileFooter(tail);
           if (identity !== null && identity !== "empty") {
-            // All files share one string.
+            // Intern the store id, so that all files share one string.
             if (identity.storeId === storeId) identity.storeId = storeId;
             else storeId = identity.storeId;
           }
@@ -188,9 +188,9 @@ export class DataFiles {
   }
 
   /**
-   * ⛔ Call it only when everything that the store needs was found, and all extents have claimed their space. Files without
-   * any are left alone if they are not the store's: they may be all that is left of another one. But a file that a process
-   * had not finished when it was killed is deleted.
+   * Enables creating and deleting files. ⛔ Call it only after recovery has found all required files and all extents
+   * have claimed their space. Unused files of another store are left untouched, because they may be its last remains.
+   * Files whose creation was interrupted by a crash are deleted.
    */
   async allowChanges(disk: Disk, storeId: string): Promise<void> {
     this.#writable = disk;
@@ -199,7 +199,7 @@ export class DataFiles {
     for (const file of [...this.#byNumber.values()]) {
       if (!file.isUnused) continue;
       if (isOwn(file, storeId)) {
-        // ⛔ If a process failed while it made the file, the footer may be in the page cache only.
+        // ⛔ Rewrite the footer. If a process crashed while creating the file, it may be only in the page cache.
         const { number, disk: opened } = file;
         const tail = encodeFileFooter({ number, storeId });
         await disk.allocate(opened!, opened!.sizeBytes, tail);
@@ -211,7 +211,7 @@ export class DataFiles {
     }
   }
 
-  /** No checkpoint says which free space was erased, or where the holes are. */
+  /** Treats all free space as stale and possibly sparse, because checkpoints record neither erasure nor holes. */
   #distrustFree(file: DataFile): void {
     for (const span of [...file.free.within(0, Infinity)]) {
       file.stale.add(span.start, span.start + span.length);
@@ -229,14 +229,14 @@ export class DataFiles {
     return this.#totalBytes;
   }
 
-  /** The part of {@link totalBytes} that is returned to the file system. */
+  /** The part of {@link totalBytes} that was returned to the file system. */
   get holeBytes(): number {
     let bytes = 0;
     for (const file of this.withSpace()) bytes += file.holes.freeBytes;
     return bytes;
   }
 
-  /** False once the file is being deleted. */
+  /** Returns false once the file is being deleted. */
   has(file: DataFile): boolean {
     return this.#byNumber.get(file.number) === file;
   }
@@ -245,7 +245,7 @@ export class DataFiles {
     return this.#byNumber.values();
   }
 
-  /** The files with free space or holes, and maybe some others, in ascending order. */
+  /** Returns a superset of the files with free space or holes, in ascending order. */
   withSpace(): readonly DataFile[] {
     if (this.#withSpace !== null) return this.#withSpace;
     for (const file of this.#maybeWithSpace) {
@@ -255,24 +255,24 @@ export class DataFiles {
     return this.#withSpace = [...this.#maybeWithSpace].sort((a, b) => a.number - b.number);
   }
 
-  /** The file with that number, or a placeholder if it is missing. */
+  /** Returns the file with the given number, or a placeholder if it is missing. */
   get(number: number): DataFile {
     return this.#byNumber.get(number) ?? new DataFile(number, null);
   }
 
-  /** Marks an extent's space as taken, when the store is opened. */
+  /** Marks an extent's space as allocated. Called when the store is opened. */
   claim(range: ByteRange): void {
     const { file, start, length } = range;
     file.free.claim(start, start + length);
     file.writtenBytes = Math.max(file.writtenBytes, start + length);
   }
 
-  /** Takes free space, so that nobody gets it until `give`. */
+  /** Withholds a free range from allocation until it is passed to `give`. */
   hold({ file, start, length }: ByteRange): void {
     file.free.claim(start, start + length);
   }
 
-  /** Space for an extent, from the first file that has it. `null`: no file has it, see {@link grow}. */
+  /** Allocates space for an extent from the first file that has enough. Returns `null` if none has: see {@link grow}. */
   take(length: number): ByteRange | null {
     for (const file of this.withSpace()) {
       const start = file.free.take(length);
@@ -281,7 +281,7 @@ export class DataFiles {
     return null;
   }
 
-  /** The same, but only space that was written before, or only space that was not. */
+  /** Like {@link take}, but restricted to previously written or to never-written space. */
   takeOnly(which: "written" | "unwritten", length: number): ByteRange | null {
     for (const file of this.withSpace()) {
       const { writtenBytes, sizeBytes } = file;
@@ -295,10 +295,10 @@ export class DataFiles {
   }
 
   /**
-   * The same as {@link take}, from a new file if there is no room. That file may fill the disk: a new journal epoch needs
-   * it, and without one nothing can be deleted.
+   * Like {@link take}, but adds a file if necessary. That file may fill the disk, because a new journal epoch needs the
+   * space, and nothing can be deleted without a journal.
    *
-   * @throws {DiskError} `NoSpace` among others.
+   * @throws {DiskError} For example `NoSpace`.
    */
   async takeOrGrow(length: number): Promise<ByteRange> {
     for (;;) {
@@ -313,13 +313,13 @@ export class DataFiles {
     range.file.stale.add(range.start, range.start + range.length);
   }
 
-  /** The free ranges among `ranges` that can become holes. */
+  /** Returns the free parts of `ranges` that can be punched as holes. */
   punchable(file: DataFile, ranges: FreeSpace): Span[] {
     if (file.free.longBytes === 0) return [];
     return [...ranges.shared(file.free)].flatMap((span) => this.#unitsIn(span) ?? []);
   }
 
-  /** Removes the first whole units in `[from, to)` from `source`, which is the file's free space or its holes. */
+  /** Removes and returns the first complete hole units in `[from, to)` of `source` (the file's `free` or `holes`). */
   takeUnits(
     file: DataFile,
     source: FreeSpace,
@@ -337,7 +337,7 @@ export class DataFiles {
     return null;
   }
 
-  /** Allocates a range of the file's holes, and makes it free space. @throws {DiskError} It stays a hole then. */
+  /** Allocates a range of a hole, and adds it to the free space. @throws {DiskError} The range then remains a hole. */
   async fillHole(range: ByteRange): Promise<void> {
     const { file, start, length } = range;
     file.holes.claim(start, start + length);
@@ -351,8 +351,8 @@ export class DataFiles {
   }
 
   /**
-   * Holes begin and end on multiples of this. So the short gaps between extents are never holes, and a restart finds
-   * all ranges that may be.
+   * Alignment of holes. It keeps small gaps between extents from becoming holes, and lets a restart identify every
+   * range that may be a hole.
    */
   get #holeUnitBytes(): number {
     return alignExtent(this.#limits.extentBytesMax / EXTENT_SHRINK_MAX);
@@ -365,8 +365,8 @@ export class DataFiles {
   }
 
   /**
-   * Like {@link #fillHoles}, but leaves `fileSpareBytes` free on the disk: it allocates that much first, and punches it again
-   * afterwards. Otherwise short holes would take all of a freed reserve, and no checkpoint could be written.
+   * Like {@link #fillHoles}, but leaves `fileSpareBytes` free on the disk by allocating that much first and punching it
+   * afterwards. Otherwise small holes could consume all released reserved space, and no checkpoint could be written.
    */
   async #fillHolesWithSpare(length: number): Promise<boolean> {
     const disk = this.#changeable, held: ByteRange[] = [];
@@ -387,18 +387,18 @@ export class DataFiles {
       throw error;
     } finally {
       for (const range of held) {
-        // A hole may be allocated, so a failure costs only space.
+        // Ranges in `holes` may be allocated, so a failure only wastes space.
         await disk.punchHole(diskRangeOf(range)).catch(() => {});
         range.file.holes.give(range.start, range.start + range.length);
       }
     }
   }
 
-  /** Fills the first holes that help a log which wants `length` bytes. Returns whether there were any. */
+  /** Fills the first holes that are large enough for a request of `length` bytes. Returns whether any were filled. */
   async #fillHoles(length: number): Promise<boolean> {
     const { extentBytesMax } = this.#limits, unit = this.#holeUnitBytes;
     const inUnits = (bytes: number) => Math.ceil(bytes / unit) * unit;
-    // A log accepts a shorter extent than it wants, unless one frame needs all of it.
+    // A log accepts a smaller extent than it requested, unless a single frame needs the full size.
     const lengthMin = length > extentBytesMax ? length : unit;
     const wanted = inUnits(Math.max(length, FILLED_EXTENTS * extentBytesMax));
     let filled = 0;
@@ -420,11 +420,11 @@ export class DataFiles {
   }
 
   /**
-   * Adds free space: it fills holes, or else adds a file with room for an extent of `length`.
+   * Adds free space by filling holes, or else by creating a file that fits an extent of `length` bytes.
    *
-   * @param options.lengthMin The size of the smallest file, if the disk is nearly full. Default: `length`.
-   * @param options.mayFillDisk Whether the smallest file may leave no room for checkpoints. Default: false.
-   * @throws {DiskError} `NoSpace` among others.
+   * @param options.lengthMin Minimum file size if the disk is nearly full. Default: `length`.
+   * @param options.mayFillDisk Whether a minimum-size file may use the space left for checkpoints. Default: false.
+   * @throws {DiskError} For example `NoSpace`.
    */
   async grow(length: number, { lengthMin = length, mayFillDisk = false } = {}): Promise<void> {
     if (this.holeBytes > 0 && await this.#fillHolesWithSpare(length)) return;
@@ -448,7 +448,7 @@ export class DataFiles {
     this.#add(this.#newFile(number, disk, { number, storeId: this.#storeId }));
   }
 
-  /** Removes the files without extents from the list, but keeps one if space for the next extent is short. */
+  /** Removes and returns the files without extents. Retains one if space for the next extent is scarce. */
   takeUnused(): DataFile[] {
     const unused = this.withSpace().filter((file) => file.isUnused);
     const isSpare = unused.length === this.#byNumber.size ||
@@ -466,7 +466,7 @@ export class DataFiles {
   }
 
   async close(): Promise<void> {
-    // First: an upload that still runs must find a file missing, not closed.
+    // Clear the map first, so that an upload in progress sees a missing file instead of a closed one.
     const files = [...this.#byNumber.values()];
     this.#byNumber.clear();
     this.#withSpace = null;
@@ -474,11 +474,11 @@ export class DataFiles {
   }
 
   get #changeable(): Disk {
-    assert(this.#writable !== null, "data files change only after recovery has seen all");
+    assert(this.#writable !== null, "data files must not change before recovery completes");
     return this.#writable;
   }
 
-  /** Creates an empty file. Skips numbers that exist: a missing file may be back by now. */
+  /** Creates an empty file. Skips numbers that are in use, because a missing file may have reappeared. */
   async #create(): Promise<{ number: number; disk: DiskFile }> {
     for (;;) {
       const number = this.#nextNumber++;
@@ -491,7 +491,7 @@ export class DataFiles {
     }
   }
 
-  /** Where the disk is nearly full, it makes a smaller file. */
+  /** Allocates a new file's space. Retries with smaller sizes if the disk is nearly full. */
   async #allocate(
     number: number,
     options:
@@ -514,8 +514,8 @@ export class DataFiles {
   }
 
   /**
-   * Whether any log finds so many bytes. Short gaps don't count: each file ends with one, and large logs can't use them. Mostly
-   * the newest two files tell, and there may be hundreds.
+   * Returns whether `bytes` of free space are usable by any log. Small gaps, such as the one at the end of each file,
+   * are excluded because large logs cannot use them. The two newest of possibly hundreds of files usually suffice.
    */
   hasCapacityFor(bytes: number): boolean {
     const capacityIn = (back: number) =>
@@ -564,7 +564,7 @@ function diskRangeOf({ file, start, length }: ByteRange): DiskRange {
   return { file: file.disk!, fileOffset: start, length };
 }
 
-/** Whether a file belongs to a store, as far as it says. A damaged header proves nothing. */
+/** Returns whether the footer identifies the file as part of the store. A corrupt footer counts as a match. */
 export function isOwn({ identity, number }: DataFile, storeId: string): boolean {
   if (identity === null) return true;
   return identity !== "empty" && identity.number === number && identity.storeId === storeId;

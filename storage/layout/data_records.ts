@@ -1,6 +1,6 @@
 /**
- * Records of logs that recovery finds in the journal. There may be a million, each a hundred bytes long, so adjacent ones
- * of a log share one buffer and one object.
+ * Log records that recovery finds in the journal. There may be a million of about 100 bytes each, so consecutive
+ * records of a log share one buffer and one object.
  *
  * @module
  */
@@ -10,25 +10,25 @@ import { FRAME_POSITIONS_MAX, RecordReader } from "../common/mod.ts";
 const FIRST_BUFFER_BYTES = 256;
 const NO_BYTES = new Uint8Array(0);
 
-/** The header of a log's records in the journal. */
+/** The header of a data record in the journal. */
 export interface DataFields {
   logId: number;
   position: number;
   offset: number;
   count: number;
   entryCount: number;
-  /** How far the log was synced in its own extents when this was written. */
+  /** The position up to which the log's extents were synced when this record was written. */
   extentsSyncedPosition: number;
 }
 
-/** Adjacent records of one log, packed. */
+/** A growable buffer of consecutive encoded records of one log. */
 export class DataRecords {
   readonly position: number;
   readonly offset: number;
-  /** Number of positions and of offsets that they take. */
+  /** Number of positions and number of offsets in the records. */
   count = 0;
   entryCount = 0;
-  /** How far the log was synced in its own extents when the last of them was written. */
+  /** The position up to which the log's extents were synced when the last record was written. */
   extentsSyncedPosition = 0;
   #buffer: Uint8Array = NO_BYTES;
   #length = 0;
@@ -38,12 +38,12 @@ export class DataRecords {
     this.offset = offset;
   }
 
-  /** A view of the packed records. Valid until more are added. */
+  /** A view of the encoded records. Valid until the next `add`. */
   get bytes(): Uint8Array {
     return this.#buffer.subarray(0, this.#length);
   }
 
-  /** Whether the records follow these, and both together are within `bytesMax` and {@link FRAME_POSITIONS_MAX}. */
+  /** Returns whether the given records follow these and fit within `bytesMax` and {@link FRAME_POSITIONS_MAX}. */
   isFollowedBy(
     { count, position }: Pick<DataFields, "count" | "position">,
     { bytes, bytesMax }: { bytes: number; bytesMax: number },
@@ -52,7 +52,7 @@ export class DataRecords {
       this.count + count <= FRAME_POSITIONS_MAX;
   }
 
-  /** Copies the records that follow to the end. */
+  /** Appends a copy of the next records. */
   add(bytes: Uint8Array, fields: Omit<DataFields, "logId" | "position" | "offset">): void {
     const length = this.#length + bytes.length;
     if (length > this.#buffer.length) {
@@ -67,7 +67,7 @@ export class DataRecords {
     this.extentsSyncedPosition = Math.max(this.extentsSyncedPosition, fields.extentsSyncedPosition);
   }
 
-  /** The records from a position on, at which one of them begins. */
+  /** Returns the records from `position` on. The position must be on a record boundary. */
   from(position: number): DataRecords {
     if (position <= this.position) return this;
     const { bytes, count, entryCount, extentsSyncedPosition } = this;

@@ -1,5 +1,5 @@
 /**
- * A range of bytes in a data file that belongs to one log, and the sparse index of its frames.
+ * An extent is a byte range of a data file that belongs to one log. It has a sparse index of its frames.
  *
  * @module
  */
@@ -7,7 +7,7 @@
 import type { ByteRange, DataFile } from "./data_files.ts";
 import { alignExtent } from "./limits.ts";
 
-/** A place in a log, in every unit. */
+/** A point in a log, expressed as position, offset and payload bytes. */
 export interface LogPoint {
   position: number;
   offset: number;
@@ -15,22 +15,22 @@ export interface LogPoint {
   payload: number;
 }
 
-/** Where every log begins. All logs share it: it never changes. */
+/** The start of every log. Immutable and shared by all logs. */
 const ORIGIN: Readonly<LogPoint> = Object.freeze({ position: 0, offset: 0, payload: 0 });
 
-/** A copy of a point that never changes. */
+/** Returns a read-only copy of a point. */
 export function fixedPoint(point: Readonly<LogPoint>): Readonly<LogPoint> {
   return point.position === 0 ? ORIGIN : { ...point };
 }
 
-/** Makes `into` the same as `from`. */
+/** Copies the fields of `from` to `into`. */
 export function copyPoint(into: LogPoint, from: Readonly<LogPoint>): void {
   into.position = from.position;
   into.offset = from.offset;
   into.payload = from.payload;
 }
 
-/** Numbers per point in a {@link FrameIndex}. */
+/** Number of array elements per point in a {@link FrameIndex}. */
 const FIELDS = 4;
 enum Field {
   Position,
@@ -40,13 +40,13 @@ enum Field {
 }
 
 /**
- * The places of some frames of an extent, relative to its start. The first frame, at place 0, need not
- * be included.
+ * A sparse index from log points to frame locations, relative to the start of an extent. The first frame, at location
+ * 0, may be omitted.
  */
 export class FrameIndex {
-  /** For an extent of which only the first frame is known. It never changes. */
+  /** The shared, immutable index of extents in which only the first frame is known. */
   static readonly NO_POINTS: FrameIndex = new FrameIndex();
-  /** One point after the other, ascending. An array per field would take more memory than a small extent. */
+  /** The points in ascending order, interleaved. One array per field would use more memory than a small extent. */
   readonly #values: number[] = [];
 
   get size(): number {
@@ -57,7 +57,7 @@ export class FrameIndex {
     this.#values.push(point.position, point.offset, point.payload, place);
   }
 
-  /** Adds a point between others. Does nothing if it is there already. */
+  /** Inserts a point in order. Does nothing if it already exists. */
   insert(point: Readonly<LogPoint>, place: number): void {
     const before = this.#lastAtMost(Field.Position, point.position);
     if (before >= 0 && this.#value(before, Field.Position) === point.position) return;
@@ -71,7 +71,7 @@ export class FrameIndex {
     );
   }
 
-  /** The place of the last frame that was added; 0, the extent's beginning, if there is none. */
+  /** Location of the last indexed frame, or 0 (the start of the extent) if the index is empty. */
   get lastFrameLocation(): number {
     return this.size === 0 ? 0 : this.#value(this.size - 1, Field.Place);
   }
@@ -83,12 +83,12 @@ export class FrameIndex {
     if (size < this.size) this.#values.length = size * FIELDS;
   }
 
-  /** The last point at or before a position; `null` if there is none. */
+  /** Returns the last point at or before `position`, or `null` if there is none. */
   atPosition(position: number): (LogPoint & { place: number }) | null {
     return this.#at(this.#lastAtMost(Field.Position, position));
   }
 
-  /** The last point at or before the entry with this offset. */
+  /** Returns the last point at or before `offset`, or `null` if there is none. */
   atOffset(offset: number): (LogPoint & { place: number }) | null {
     return this.#at(this.#lastAtMost(Field.Offset, offset));
   }
@@ -107,7 +107,7 @@ export class FrameIndex {
     return this.#values[index * FIELDS + field]!;
   }
 
-  /** Index of the last point whose field is at most `value`; -1 if there is none. */
+  /** Returns the index of the last point whose `field` is at most `value`, or -1 if there is none. */
   #lastAtMost(field: Field, value: number): number {
     let low = 0, high = this.size;
     while (low < high) {
@@ -119,22 +119,22 @@ export class FrameIndex {
   }
 }
 
-/** What an extent is made of. */
+/** The persistent fields of an extent. */
 interface ExtentFields {
   file: DataFile;
   start: number;
   sizeBytes: number;
   journalEpoch: number;
   generation: number;
-  /** The point of the log at which this extent begins. */
+  /** The log point at which this extent starts. */
   first: Readonly<LogPoint>;
-  /** Bytes of frames that are known to be on disk. */
+  /** Size of the frames that are known to be on disk. */
   usedBytes: number;
-  /** Position of the last frame that has a control record; -1 if there is none. */
+  /** Position of the last frame that contains a control record, or -1 if there is none. */
   lastControl: number;
 }
 
-/** One extent of a log. */
+/** The in-memory state of one extent. Owned by its log. */
 export class Extent implements ExtentFields {
   readonly file: DataFile;
   readonly start: number;
@@ -144,17 +144,17 @@ export class Extent implements ExtentFields {
   readonly first: Readonly<LogPoint>;
   usedBytes: number;
   lastControl: number;
-  /** Bytes of frames that have a place, on disk or not yet. */
+  /** Size of all allocated frames, including those not yet written. */
   laidOutBytes: number;
-  /** The value of `lastControl` once the laid out frames are on disk. */
+  /** The value that `lastControl` will have once all allocated frames are written. */
   laidOutControl: number;
-  /** Known from writing the extent. `null` until the first read has scanned it. */
+  /** The frame index. Built while the extent is written; otherwise `null` until a read scans the extent. */
   index: FrameIndex | null = null;
-  /** Created by the cycle in flight. */
+  /** Whether the in-flight cycle created this extent. */
   isNew = false;
-  /** Its space was freed: reads from it may return anything. */
+  /** Whether the extent's space was freed. Reads from it may then return arbitrary data. */
   isGone = false;
-  /** How far this space was written since it was preallocated, relative to the extent. */
+  /** Number of bytes from the extent's start that have been written at least once since preallocation. */
   zeroedBytes: number;
 
   constructor(fields: ExtentFields) {
@@ -179,12 +179,12 @@ export class Extent implements ExtentFields {
     return this.file.mayBeStale(start + this.usedBytes, start + alignExtent(this.sizeBytes));
   }
 
-  /** Notes that the space behind its frames may hold deleted data. */
+  /** Marks the space after the extent's frames as possibly containing deleted data. */
   markTailStale(): void {
     this.file.stale.add(this.start + this.usedBytes, this.start + alignExtent(this.sizeBytes));
   }
 
-  /** The range to free. After a tail cut `sizeBytes` may end anywhere, so it is aligned here. */
+  /** The extent's allocated range. Its length is rounded up, because a truncation can leave `sizeBytes` unaligned. */
   get range(): ByteRange {
     return { file: this.file, start: this.start, length: alignExtent(this.sizeBytes) };
   }

@@ -1,5 +1,5 @@
 /**
- * Walks over the frames of one extent and loads it in parts. Used for reads, recovery and verification.
+ * Iterates over the frames of one extent through a read window. Used for reads, recovery and verification.
  *
  * @module
  */
@@ -12,30 +12,30 @@ import { FRAME_HEADER_BYTES, type FrameHeader, type FrameKey } from "./frame.ts"
 import { FrameScanner, type FrameVerdict } from "./frame_scan.ts";
 import { countRecords, RECORD_HEADER_BYTES } from "../common/mod.ts";
 
-/** What it takes to read frames. */
+/** Dependencies for reading frames. */
 export interface FrameSource {
   readonly disk: Pick<Disk, "read">;
   readonly key: FrameKey;
 }
 
-/** Where a cursor starts, and what it may read. */
+/** The start point and bounds of a cursor. */
 interface CursorOptions {
   logId: number;
-  /** The end of what counts in this extent: where the next one begins, or where written records end. Default: none. */
+  /** End of the extent's valid records: the start of the next extent, or the written end of the log. Default: none. */
   reach?: Readonly<LogPoint>;
-  /** The point of the log at which the frame at `place` begins. */
+  /** The log point of the first frame. */
   at: Readonly<LogPoint>;
-  /** Where the first frame starts in the extent. */
+  /** Byte offset of the first frame in the extent. */
   place: number;
-  /** All frames end at or before this place. */
+  /** Byte offset in the extent that no frame may extend beyond. */
   endLocation: number;
-  /** Bytes to load at a time. */
+  /** Read size, in bytes. */
   windowBytes: number;
-  /** Memory to load into, if it is large enough. */
+  /** A buffer to read into. Used if it is large enough. */
   window?: Uint8Array | undefined;
 }
 
-/** A cursor over an extent that may have more frames than its image says. */
+/** Creates a cursor over an entire extent, which may contain more frames than its image records. */
 export function cursorOver(
   image: ExtentImage,
   store: FrameSource & { readonly files: DataFiles },
@@ -47,7 +47,7 @@ export function cursorOver(
 
 const ENDLESS: Readonly<LogPoint> = { position: Infinity, offset: Infinity, payload: Infinity };
 
-/** A place in an extent where a frame should begin, and the point of the log that it should begin with. */
+/** Tracks the location of the next frame in an extent, and the log point at which that frame must start. */
 export class ExtentCursor {
   readonly extent: Extent;
   readonly reach: Readonly<LogPoint>;
@@ -75,11 +75,11 @@ export class ExtentCursor {
     this.#given = options.window;
   }
 
-  /** The header of the frame at the cursor. Valid after a verdict "frame". */
+  /** Header of the current frame. Valid after the verdict "frame". */
   get header(): FrameHeader {
     return this.#scanner!.header;
   }
-  /** Where the frame at the cursor ends. */
+  /** End location of the current frame. */
   get end(): number {
     return this.#scanner!.endOf(this.place);
   }
@@ -89,29 +89,29 @@ export class ExtentCursor {
     return this.#window.length;
   }
 
-  /** Loads more bytes at a time from now on. */
+  /** Increases the read size of later loads, up to `bytesMax`. */
   growWindow(bytesMax: number): void {
     this.#windowBytes = Math.min(bytesMax, this.#windowBytes * 16);
   }
 
-  /** The frame's packed records: a view of the window. */
+  /** Returns the current frame's encoded records, as a view of the window. */
   body(): Uint8Array {
     const start = this.place - this.#windowLocation + FRAME_HEADER_BYTES;
     return this.#window.subarray(start, start + this.header.bodyBytes);
   }
 
-  /** The loaded part of `[from, to)` in the extent: a view of the window. */
+  /** Returns the loaded part of the extent's range `[from, to)`, as a view of the window. */
   loaded(from: number, to: number): Uint8Array {
     const start = Math.max(0, from - this.#windowLocation);
     return this.#window.subarray(start, Math.max(start, to - this.#windowLocation));
   }
 
-  /** Whether the frame at the cursor, just judged, has whole records, and as many as its header says. */
+  /** Returns whether the records of the just-validated frame are complete and match the counts in its header. */
   isBodyComplete(): boolean {
     return this.#scanner!.isBodyComplete(this.place - this.#windowLocation);
   }
 
-  /** Judges the frame at the cursor. `null`: more must be loaded first. */
+  /** Validates the current frame without I/O. Returns `null` if more bytes must be loaded first. */
   tryJudge(): Exclude<FrameVerdict, "short"> | null {
     if (this.#scanner === null) return null;
     const { at, place } = this;
@@ -122,20 +122,20 @@ export class ExtentCursor {
     return verdict === "frame" && !isNext ? "bad" : verdict;
   }
 
-  /** Judges the frame at the cursor. A frame that the end of the file cuts short is bad. */
+  /** Validates the current frame, loading it if necessary. A frame that is truncated by the end of the file is bad. */
   async judge(): Promise<Exclude<FrameVerdict, "short">> {
     const verdict = this.tryJudge();
     if (verdict !== null) return verdict;
     await this.#load(this.#windowBytes);
     const again = this.tryJudge();
     if (again !== null) return again;
-    // If the extent was freed meanwhile, its file may be gone too. Readers check that before the verdict.
+    // If the extent was freed concurrently, its file may be deleted. Readers check for that before using the verdict.
     if (this.extent.isGone || this.#here() < FRAME_HEADER_BYTES) return "bad";
     await this.#load(FRAME_HEADER_BYTES + this.header.bodyBytes);
     return this.tryJudge() ?? "bad";
   }
 
-  /** Moves to the frame after the one that was just judged. */
+  /** Advances past the just-validated frame. */
   advance(): void {
     const { header, at } = this;
     at.position += header.count;
@@ -144,7 +144,7 @@ export class ExtentCursor {
     this.place = this.end;
   }
 
-  /** Moves to the next valid frame, or to the extent's end. Returns the point at which the log continues. */
+  /** Advances to the next valid frame or the end of the extent. Returns the point at which the log continues. */
   async skipCorruptRange(): Promise<LogPoint> {
     const found = await this.findAfter();
     const isInside = found !== null && found.first.position < this.reach.position;
@@ -154,8 +154,8 @@ export class ExtentCursor {
   }
 
   /**
-   * The next valid frame after the cursor. `syncedPosition` is how far the log was known to be synced
-   * when any of the valid frames after the cursor was written. Loads the rest of the extent.
+   * Loads the remainder of the extent, and finds the next valid frame after the cursor. `syncedPosition` is the highest
+   * synced position that any of the following valid frames records.
    */
   async findAfter(): Promise<
     { place: number; first: LogPoint; syncedPosition: number } | null
@@ -179,7 +179,7 @@ export class ExtentCursor {
     }
   }
 
-  /** Whether the next `bytes` bytes from the cursor on have anything but zeroes. */
+  /** Returns whether any of the next `bytes` bytes is nonzero. */
   async hasMoreWithin(bytes: number): Promise<boolean> {
     if (this.#here() < Math.min(bytes, this.endLocation - this.place)) await this.#load(bytes);
     return this.loaded(this.place, this.place + bytes).some((byte) => byte !== 0);
@@ -196,7 +196,7 @@ export class ExtentCursor {
     return this.#windowLocation + this.#window.length - this.place;
   }
 
-  /** Loads a window that begins at the cursor. */
+  /** Loads a window that starts at the cursor. */
   async #load(bytes: number): Promise<void> {
     const { file, start } = this.extent;
     const length = Math.max(0, Math.min(bytes, this.endLocation - this.place));

@@ -1,8 +1,8 @@
 /**
- * The last block of each data file. It tells which file this is, so that another one in its place is recognized: an
- * empty one, one of another store, or a copy of another file of this store.
+ * The footer is the last block of each data file. It identifies the file, so that recovery can detect a replacement: an
+ * empty file, a file of another store, or a copy of another file of this store.
  *
- * Each sector of the block has the same bytes, so that a lost one does no harm:
+ * Every sector of the block contains the same bytes, so that the loss of one sector is harmless:
  *
  * | bytes | field |
  * | ----- | ----- |
@@ -19,7 +19,7 @@ import { crc32cByTables } from "../common/mod.ts";
 import { EXTENT_ALIGN_BYTES } from "./limits.ts";
 import { SECTOR_BYTES } from "./lost_sector.ts";
 
-/** Extents end before it. */
+/** Size of the footer, in bytes. Extents never overlap it. */
 export const FILE_FOOTER_BYTES: number = EXTENT_ALIGN_BYTES;
 
 const MAGIC = new TextEncoder().encode("WALRUSDF");
@@ -27,13 +27,13 @@ const CRC_AT = MAGIC.length;
 const BODY_AT = CRC_AT + 4;
 const END = BODY_AT + 4 + 16;
 
-/** Which file this is. */
+/** The identity of a data file. */
 export interface FileIdentity {
   number: number;
   storeId: string;
 }
 
-/** The last block of a new file. */
+/** Encodes the footer of a new file. */
 export function encodeFileFooter({ number, storeId }: FileIdentity): Uint8Array {
   const sector = new ByteWriter(END).raw(MAGIC).u32(0).u32(number).uuid(storeId).copy();
   putU32(sector, CRC_AT, crc32cByTables(sector, BODY_AT, END, 0));
@@ -42,7 +42,7 @@ export function encodeFileFooter({ number, storeId }: FileIdentity): Uint8Array 
   return block;
 }
 
-/** Reads a file's last block. `empty`: it has only zeroes, as before the file was made. `null`: it is damaged. */
+/** Decodes a footer. Returns `empty` if it is all zeroes (file creation did not complete), or `null` if corrupt. */
 export function decodeFileFooter(block: Uint8Array): FileIdentity | "empty" | null {
   for (let at = 0; at + END <= block.length; at += SECTOR_BYTES) {
     const sector = block.subarray(at, at + END);

@@ -1,5 +1,5 @@
 /**
- * Bounds the memory of all frame indexes. Without this it would grow with the data: by 0.6 GB for each TB.
+ * Bounds the total memory of the frame indexes, which would otherwise grow by 0.6 GB per TB of data.
  *
  * @module
  */
@@ -8,17 +8,17 @@ import type { Extent } from "./extent.ts";
 import type { ExtentImage } from "./store_image.ts";
 
 /**
- * What an extent takes in memory besides its points, as a number of points. ⛔ Those of deleted logs are kept here, too, until
- * others take their place. Small logs have one point in each extent.
+ * Fixed memory cost of an extent, measured in index points. ⛔ It must be counted, because the cache also retains the
+ * extents of deleted logs until they are evicted, and small logs have only one point per extent.
  */
 export const EXTENT_POINTS = 12;
 
-/** The frame indexes of one store. */
+/** An LRU cache of one store's frame indexes, bounded by `indexPointsMax`. */
 export class FrameIndexes {
   readonly #pointsMax: number;
-  /** The extents whose index has points, and what they count. The least recently used one is the first. */
+  /** The cost in points of each extent with a nonempty index, least recently used first. */
   readonly #extents = new Map<Extent, number>();
-  /** Those of them whose cold log has dropped its extents, by their place. */
+  /** Cached extents that their cold log has unloaded, by location. */
   readonly #unloaded = new Map<string, Extent>();
   #points = 0;
 
@@ -26,7 +26,7 @@ export class FrameIndexes {
     this.#pointsMax = indexPointsMax;
   }
 
-  /** Call it when an index was used or has grown. May drop those of other extents: the next read scans them again. */
+  /** Call after an index was used or has grown. May evict other indexes, which the next read then rebuilds. */
   markUsed(extent: Extent): void {
     this.#forget(extent);
     const { size = 0 } = extent.index ?? {};
@@ -42,12 +42,12 @@ export class FrameIndexes {
     }
   }
 
-  /** Keeps an extent that its cold log drops, while it has an index. Otherwise the log's next read would scan it again. */
+  /** Retains an extent that its cold log unloads, as long as it has an index, so that the next read avoids a scan. */
   trackUnloaded(extent: Extent): void {
     if (this.#extents.has(extent)) this.#unloaded.set(keyOf(extent), extent);
   }
 
-  /** Removes and returns the extent with that image, if it was kept. */
+  /** Removes and returns the retained extent that matches the image, if any. */
   takeUnloaded(image: ExtentImage): Extent | undefined {
     const key = keyOf(image), extent = this.#unloaded.get(key);
     this.#unloaded.delete(key);

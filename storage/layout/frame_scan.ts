@@ -1,5 +1,5 @@
 /**
- * Finds frames in arbitrary bytes. Pure; used for reads, recovery and verification.
+ * Finds frames in arbitrary bytes, without I/O. Used for reads, recovery and verification.
  *
  * @module
  */
@@ -17,7 +17,7 @@ import {
   TERMINATOR_BYTES,
 } from "./frame.ts";
 
-/** What identifies an extent. Each of its frames has the same values. */
+/** The identity of an extent, which each of its frames repeats. */
 interface FrameOwner {
   readonly logId: number;
   readonly journalEpoch: number;
@@ -25,14 +25,14 @@ interface FrameOwner {
 }
 
 /**
- * What is at a place. `frame`: a valid frame of the extent. `empty`: zeroes, frames end here. `bad`:
- * anything else. `short`: perhaps a frame, but there are not enough bytes to say.
+ * The result of validating a location. `frame`: a valid frame of the extent. `empty`: zeroes, which mark the end of the
+ * frames. `bad`: anything else. `short`: more bytes are needed to decide.
  */
 export type FrameVerdict = "frame" | "empty" | "bad" | "short";
 
-/** Walks over frames. One scanner is made per extent and window, so nothing is allocated per frame. */
+/** Validates the frames in one read window of an extent. Allocates nothing per frame. */
 export class FrameScanner {
-  /** The header of the last frame that was judged. */
+  /** Header of the most recently validated frame. */
   readonly header: FrameHeader = new FrameHeader();
   readonly #buffer: FrameBuffer;
   readonly #owner: FrameOwner;
@@ -45,8 +45,8 @@ export class FrameScanner {
   }
 
   /**
-   * Judges the bytes at `at`. `extentRest` is the number of bytes from there to the extent's end; the
-   * window may hold fewer. After the verdict "frame" `header` has its fields.
+   * Validates the bytes at `at`. `extentRest` is the distance from there to the end of the extent; the window may be
+   * shorter. After the verdict "frame", `header` holds the frame's fields.
    */
   judge(at: number, extentRest: number): FrameVerdict {
     if (extentRest < FRAME_HEADER_BYTES) return "empty";
@@ -60,7 +60,7 @@ export class FrameScanner {
     return checksumHolds(this.#buffer, at, { bodyBytes, key: this.#key }) ? "frame" : "bad";
   }
 
-  /** The first valid frame at or after `at` with a position above `position`; -1 if there is none. */
+  /** Returns the index of the first valid frame at or after `at` that starts beyond `position`, or -1. */
   findAfter(at: number, position: number): number {
     const { bytes } = this.#buffer;
     const first = Math.ceil(at / FRAME_ALIGN_BYTES) * FRAME_ALIGN_BYTES;
@@ -75,7 +75,7 @@ export class FrameScanner {
     return -1;
   }
 
-  /** Whether the frame at `at`, just judged, has whole records, and as many as its header says. */
+  /** Returns whether the records of the just-validated frame at `at` are complete and match its header's counts. */
   isBodyComplete(at: number): boolean {
     const start = at + FRAME_HEADER_BYTES;
     const body = this.#buffer.bytes.subarray(start, start + this.header.bodyBytes);
@@ -84,12 +84,12 @@ export class FrameScanner {
       counted.entryCount === this.header.entryCount;
   }
 
-  /** Where the frame at `at`, just judged, ends and the next one begins. */
+  /** Returns the aligned end of the just-validated frame at `at`. */
   endOf(at: number): number {
     return frameEnd(at, this.header.bodyBytes);
   }
 
-  /** Cheap checks. Only if they pass is the checksum computed. */
+  /** Cheap checks that run before the checksum is computed. */
   #isPlausible(header: FrameHeader, extentRest: number): boolean {
     const owner = this.#owner;
     return header.logId === owner.logId && header.journalEpoch === owner.journalEpoch &&

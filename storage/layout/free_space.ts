@@ -1,30 +1,30 @@
 /**
- * Which bytes of one file are free: ascending ranges with gaps between them.
+ * A set of byte ranges in one file, stored as sorted, disjoint, non-adjacent intervals.
  *
  * @module
  */
 
 import { assert } from "../../world/mod.ts";
 
-/** A range of bytes, without its file. */
+/** A byte range, independent of any file. */
 export interface Span {
   readonly start: number;
   readonly length: number;
 }
 
-/** The free ranges of a file. It also serves as the set of a file's holes, and of its stale ranges. */
+/** The free ranges of a file. Also used for a file's sets of holes and stale ranges. */
 export class FreeSpace {
-  /** Called whenever a range was added. */
+  /** Called after a range is added. */
   onFree: (() => void) | null = null;
   #starts: number[] = [];
   #ends: number[] = [];
   readonly #longBytesMin: number;
   #freeBytes = 0;
   #longBytes = 0;
-  /** No range is longer. After a take it may be too high. Avoids searches that can't succeed. */
+  /** Upper bound of the largest range's length. Avoids searches that cannot succeed. */
   #longestAtMost = 0;
 
-  /** @param longBytesMin A range is long from this length on. */
+  /** @param longBytesMin Minimum length of a range that counts as large. */
   constructor(sizeBytes: number, longBytesMin = 0) {
     this.#longBytesMin = longBytesMin;
     if (sizeBytes > 0) this.give(0, sizeBytes);
@@ -34,12 +34,12 @@ export class FreeSpace {
     return this.#freeBytes;
   }
 
-  /** The part of {@link freeBytes} that is in long ranges. */
+  /** The part of {@link freeBytes} that is in large ranges. */
   get longBytes(): number {
     return this.#longBytes;
   }
 
-  /** Takes the first `length` free bytes in a row and returns their start; -1 if there are none. */
+  /** Allocates `length` contiguous bytes (first fit). Returns their start, or -1 if no range is large enough. */
   take(length: number): number {
     if (length > this.#longestAtMost) return -1;
     let longest = 0;
@@ -56,7 +56,7 @@ export class FreeSpace {
     return -1;
   }
 
-  /** The same within `[from, to)`. */
+  /** Like {@link take}, but only within `[from, to)`. */
   takeWithin(length: number, { from, to }: { from: number; to: number }): number {
     if (length > this.#longestAtMost) return -1;
     for (let index = this.#firstEndingAfter(from); index < this.#starts.length; index++) {
@@ -69,7 +69,7 @@ export class FreeSpace {
     return -1;
   }
 
-  /** Takes all free bytes in `[start, end)`. */
+  /** Removes `[start, end)` from the set. Parts of it may already be absent. */
   claim(start: number, end: number): void {
     let index = this.#firstEndingAfter(start);
     while (index < this.#starts.length && this.#starts[index]! < end) {
@@ -84,17 +84,17 @@ export class FreeSpace {
       this.#ends.splice(index, 1, ...rest.map(([, restTo]) => restTo));
       index += rest.length;
     }
-    // This frees the arrays' memory. Most files of a large store are full.
+    // Release the arrays' memory, because most files of a large store are full.
     if (this.#freeBytes === 0) this.#starts.length = this.#ends.length = 0;
   }
 
-  /** Frees `[start, end)`. None of it may be free already. */
+  /** Frees `[start, end)`. No part of it may already be free. */
   give(start: number, end: number): void {
     if (start >= end) return;
     const index = this.#firstEndingAfter(start);
     assert(
       index === this.#starts.length || this.#starts[index]! >= end,
-      "space is freed only once",
+      "space must not be freed twice",
     );
     const joinsBefore = index > 0 && this.#ends[index - 1] === start;
     const joinsAfter = this.#starts[index] === end;
@@ -111,7 +111,7 @@ export class FreeSpace {
     this.onFree?.();
   }
 
-  /** Adds `[start, end)`. Any part of it may be in the set already. */
+  /** Adds `[start, end)` to the set. Parts of it may already be present. */
   add(start: number, end: number): void {
     if (start >= end) return;
     this.claim(start, end);
@@ -124,7 +124,7 @@ export class FreeSpace {
     return (this.#starts[this.#firstEndingAfter(start)] ?? end) < end;
   }
 
-  /** The parts of `[from, to)` that are in the set, ascending. ⚠ The set must not change during the iteration. */
+  /** Yields the set's ranges within `[from, to)`, in ascending order. ⚠ Do not modify the set while iterating. */
   *within(from: number, to: number): Generator<Span> {
     for (let index = this.#firstEndingAfter(from); index < this.#starts.length; index++) {
       const start = Math.max(from, this.#starts[index]!);
@@ -133,7 +133,7 @@ export class FreeSpace {
     }
   }
 
-  /** The ranges that are in both sets, ascending. ⚠ Neither may change during the iteration. */
+  /** Yields the intersection of both sets, in ascending order. ⚠ Do not modify either while iterating. */
   *shared(other: FreeSpace): Generator<Span> {
     if (other.#freeBytes === 0) return;
     for (const { start, length } of this.within(0, Infinity)) {
@@ -141,11 +141,11 @@ export class FreeSpace {
     }
   }
 
-  /** Without `splice`, which allocates: a start gives millions of ranges. */
+  /** Avoids `splice`, which allocates, because startup inserts millions of ranges. */
   #insert(index: number, start: number, end: number): void {
     const starts = this.#starts, ends = this.#ends;
     if (starts.length === 0) {
-      // An array that grows gets room for 17. Most files of a large store have one cold range.
+      // Growing an empty array allocates 17 slots, but most files of a large store have only one cold range.
       this.#starts = [start];
       this.#ends = [end];
       return;
@@ -172,7 +172,7 @@ export class FreeSpace {
     return length >= this.#longBytesMin ? length : 0;
   }
 
-  /** Index of the first range that ends after `place`. */
+  /** Returns the index of the first range that ends after the given byte offset. */
   #firstEndingAfter(place: number): number {
     let low = 0, high = this.#ends.length;
     while (low < high) {

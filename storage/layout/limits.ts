@@ -1,5 +1,5 @@
 /**
- * Every bound of the storage engine. Tests have much smaller ones, to reach each of them.
+ * All limits of the storage engine. Tests use much smaller values in order to reach each limit.
  *
  * @module
  */
@@ -7,89 +7,89 @@
 import { assert } from "../../world/mod.ts";
 import { FRAME_HEADER_BYTES } from "./frame.ts";
 
-/** Bounds of a store. All sizes in bytes. */
+/** The limits of a store. All sizes are in bytes. */
 export interface StorageLimits {
   /** Size of the first data file. Files grow with the store, up to `fileBytesMax`. */
   fileBytesMin: number;
   fileBytesMax: number;
-  /** A new file has about the store's size divided by this, so that unused space stays a small part. */
+  /** A new file is about the store's size divided by this, which keeps the unused fraction small. */
   fileShare: number;
   /**
-   * Bytes that must stay free on the disk after a new data file. Otherwise a smaller file is made: a
-   * full disk has no room for checkpoints, and without them nothing works.
+   * Disk space that must remain free after a data file is created; otherwise a smaller file is created. The store
+   * cannot operate without space for checkpoints.
    */
   fileSpareBytes: number;
-  /** Erasure keeps about so much freed space allocated, for the next extents. It returns the rest to the file system. */
+  /** Approximate amount of freed space that erasure retains for new extents. The rest returns to the file system. */
   freeBytesRetained: number;
-  /** Size of a log's first extent. Each further one is as large as all before it together. */
+  /** Size of a log's first extent. Each later extent is as large as all previous ones combined. */
   extentBytesMin: number;
   extentBytesMax: number;
   /** Size of the first journal extent of an epoch. */
   journalExtentBytesMin: number;
-  /** Appends of one cycle are merged into frames of about this size. A read must check a whole frame. */
+  /** Target size of the frames into which a cycle's appends are merged. A read must verify an entire frame. */
   frameBytesTarget: number;
-  /** A log with this much to write in a cycle writes to its extents; less goes to the journal. 0: always extents. */
+  /** A log with at least this much data in a cycle writes to its extents instead of the journal. 0: always. */
   extentWriteBytesMin: number;
-  /** So does a log that has written this much in cycles of its own (`storage/writing/single_log_writes.ts`). */
+  /** A log also writes to its extents after this much data in single-log cycles (`writing/single_log_writes.ts`). */
   singleLogBytesMin: number;
-  /** After a read of its log, so many such writes go through the page cache. A consumer that keeps up reads again sooner. */
+  /** Number of single-log writes that use the page cache after a read. A caught-up consumer reads again before then. */
   cachedWritesAfterRead: number;
   /**
-   * A log with this much in the journal is busy: its records move to its extents beside the next commits. If they waited
-   * until they are `extentWriteBytesMin`, a commit would have to write them.
+   * A log with at least this much journaled data is busy: its records move to its extents concurrently with commits.
+   * If they accumulated to `extentWriteBytesMin`, a commit would have to write them.
    */
   busyLogBytesMin: number;
-  /** And it has at least so many times what a cycle adds to it, so that the records of large cycles move in large pieces. */
+  /** A busy log must also have this many cycles' worth of data, so that large cycles move records in large chunks. */
   busyLogCyclesMin: number;
-  /** So much is moved from the journal to the logs' extents in one cycle: it bounds how long appends wait for that. */
+  /** Bounds of the data moved from the journal to extents per cycle. They limit how long a move delays appends. */
   cycleMoveBytesMin: number;
   cycleMoveBytesMax: number;
-  /** The largest batch that `append` accepts, packed. */
+  /** Maximum encoded size of a batch for `append`. */
   batchBytesMax: number;
-  /** `backlogged` is set while more bytes than this wait for a commit. */
+  /** `backlogged` is true while the uncommitted bytes exceed this. */
   pendingBytesMax: number;
   /**
-   * A cycle with this many bytes starts at once and does not wait for more. With a sync the bound is
-   * higher, because a sync costs as much as writing some MiB.
+   * A cycle with at least this many bytes starts immediately. The threshold is higher for cycles that sync, because a
+   * sync costs as much as writing several MiB.
    */
   cycleBytesMin: number;
   syncedCycleBytesMin: number;
-  /** So does one with this many logs. Their records take the processor about as long as the disk. */
+  /** A cycle with at least this many logs also starts immediately. Its CPU time then roughly equals its disk time. */
   cycleLogsMin: number;
-  /** A cycle may wait for the appends of those who were just answered, if it would have so many bytes then. */
+  /** A cycle may wait for the next appends of just-acknowledged producers if it would then reach this size. */
   delayedCycleBytesMin: number;
   /** Size of a staging buffer. */
   chunkBytes: number;
-  /** Number of staging buffers that are kept for later cycles. */
+  /** Maximum number of pooled staging buffers. */
   chunksPooled: number;
-  /** One index point per this many bytes of frames. */
+  /** Distance between index points. */
   indexStrideBytes: number;
-  /** So many index points of all extents together stay in memory. A point takes 35 bytes, an extent as much as 12 more. */
+  /** Maximum total number of index points in memory. A point uses 35 bytes, and each extent counts as 12 more points. */
   indexPointsMax: number;
-  /** Bytes appended between two checkpoints: the most that a restart scans. */
+  /** Bytes appended between checkpoints. This bounds how much recovery scans. */
   checkpointEveryBytes: number;
   /**
-   * The same for journal bytes, also an approximate bound of the records in memory. The value lies between these two and
-   * grows with the checkpoints' size, so that the records of a log are moved in large pieces.
+   * Range of journal bytes between checkpoints, which also roughly bounds the records in memory. The effective value
+   * grows with the checkpoint size, so that each log's records are moved in large chunks.
    */
   checkpointEveryJournalBytesMin: number;
   checkpointEveryJournalBytes: number;
-  /** Others run after so many logs of a checkpoint were encoded, which takes less than a millisecond. */
+  /** Number of logs that a checkpoint encodes before yielding. One step takes less than a millisecond. */
   checkpointLogsPerStep: number;
-  /** Number of extents of cold logs that stay in memory after a read. One takes about 200 bytes. */
+  /** Maximum number of cached extents of cold logs. Each uses about 200 bytes. */
   coldExtentsMax: number;
-  /** The cold list is rewritten when more than half of it, and more than this, doesn't count any more. */
+  /** The cold list is rewritten when its dead records exceed both this size and half of the list. */
   coldDeadBytesMin: number;
-  /** Size of the first read of a tail during recovery. */
+  /** Size of the first read of a log's tail during recovery. */
   recoveryProbeBytes: number;
-  /** The most zeroes that are written ahead of small frames, on space that was never written. 0: none. */
+  /** Maximum amount of never-written space that is zero-filled ahead of small frames. 0 disables this. */
   zeroAheadBytes: number;
 }
 
 const KIB = 1024;
 const MIB = 1024 * KIB;
 
-/** The limits of a store by default. */
+/** The default limits of a store. */
 export const DEFAULT_LIMITS: StorageLimits = {
   fileBytesMin: 16 * MIB,
   fileBytesMax: 1024 * MIB,
@@ -128,33 +128,34 @@ export const DEFAULT_LIMITS: StorageLimits = {
 };
 
 /**
- * A log with a higher id takes no appends, as on a full disk, unless it is vital. Log ids have 32 bits and are never
- * reused. The rest is left for the node's own logs, so that it can still start, serve reads and hand its data over.
+ * Logs with a higher id reject appends as if the disk were full, unless they are critical. Log ids have 32 bits and are
+ * never reused. The remaining ids are reserved for internal logs, so that the node can still start, serve reads and be
+ * drained.
  */
 export const WRITABLE_LOG_ID_MAX = 4_000_000_000;
 
-/** Extents start and end on multiples of this. */
+/** Alignment of the start and end of extents, in bytes. */
 export const EXTENT_ALIGN_BYTES = 4 * KIB;
 
-/** An extent may be smaller than wanted by this factor. Below that a new file is made. */
+/** Maximum factor by which an extent may be smaller than requested. Beyond that, a new file is created. */
 export const EXTENT_SHRINK_MAX = 8;
 
-/** {@link DEFAULT_LIMITS} with some replaced. Checks them against each other. */
+/** Applies overrides to {@link DEFAULT_LIMITS}, and asserts that the result is consistent. */
 export function resolveLimits(given: Partial<StorageLimits> = {}): StorageLimits {
   const limits = { ...DEFAULT_LIMITS, ...given };
   assert(limits.fileBytesMin <= limits.fileBytesMax, "files: min ≤ max");
   assert(limits.extentBytesMin <= limits.extentBytesMax, "extents: min ≤ max");
-  assert(limits.journalExtentBytesMin <= limits.extentBytesMax, "the journal's extents: min ≤ max");
-  assert(limits.extentBytesMax <= limits.fileBytesMax, "an extent fits into a file");
-  assert(limits.extentBytesMin % EXTENT_ALIGN_BYTES === 0, "extents are aligned");
-  assert(limits.fileBytesMin % EXTENT_ALIGN_BYTES === 0, "files are aligned");
-  assert(limits.chunkBytes >= 4 * FRAME_HEADER_BYTES, "a staging buffer holds a frame");
-  assert(limits.frameBytesTarget <= limits.chunkBytes, "a frame fits into a staging buffer");
-  assert(limits.recoveryProbeBytes >= FRAME_HEADER_BYTES, "a probe sees a frame's header");
+  assert(limits.journalExtentBytesMin <= limits.extentBytesMax, "journal extents: min ≤ max");
+  assert(limits.extentBytesMax <= limits.fileBytesMax, "an extent must fit in a file");
+  assert(limits.extentBytesMin % EXTENT_ALIGN_BYTES === 0, "the extent size must be aligned");
+  assert(limits.fileBytesMin % EXTENT_ALIGN_BYTES === 0, "the file size must be aligned");
+  assert(limits.chunkBytes >= 4 * FRAME_HEADER_BYTES, "a staging buffer must hold a frame");
+  assert(limits.frameBytesTarget <= limits.chunkBytes, "a frame must fit in a staging buffer");
+  assert(limits.recoveryProbeBytes >= FRAME_HEADER_BYTES, "a probe must cover a frame header");
   return limits;
 }
 
-/** The next multiple of {@link EXTENT_ALIGN_BYTES}. */
+/** Rounds up to a multiple of {@link EXTENT_ALIGN_BYTES}. */
 export function alignExtent(bytes: number): number {
   return Math.ceil(bytes / EXTENT_ALIGN_BYTES) * EXTENT_ALIGN_BYTES;
 }

@@ -1,5 +1,5 @@
 /**
- * The rules for names of logs.
+ * Validation of log names.
  *
  * @module
  */
@@ -7,18 +7,18 @@
 import { ForeignDirectoryError, TooLargeError, utf8Of } from "../common/mod.ts";
 import type { LogImage } from "./store_image.ts";
 
-/** Length of the longest name, in bytes of UTF-8. */
+/** Maximum length of a name, in UTF-8 bytes. */
 const NAME_BYTES_MAX = 600;
 
-/** @throws {TooLargeError} @throws {IllFormedTextError} The name would change after a restart. */
+/** Validates a log name. @throws {TooLargeError} @throws {IllFormedTextError} if it would not survive a restart. */
 export function mustBeLogName(name: string): void {
   const { length } = utf8Of(name, "A log's name");
   if (length > 0 && length <= NAME_BYTES_MAX) return;
-  throw new TooLargeError(`A log's name has 1 to ${NAME_BYTES_MAX} bytes, not ${length}.`);
+  throw new TooLargeError(`A log name must have 1 to ${NAME_BYTES_MAX} bytes, but has ${length}.`);
 }
 
 /**
- * ⛔ If two logs had one name, only one could be found, and the other's space would count as free.
+ * ⛔ Rejects duplicate log names. Only one of the logs could be looked up, and the other's space would count as free.
  *
  * @throws {ForeignDirectoryError}
  */
@@ -30,10 +30,8 @@ export function mustDifferInName(logs: readonly LogImage[]): void {
       continue;
     }
     throw new ForeignDirectoryError(
-      `The data directory holds two logs that are named ${
-        JSON.stringify(name)
-      }, which no Walrus of this version ` +
-        `does. No log was changed. Restore the directory from a replica or a backup; walrus verify lists both logs.`,
+      `The data directory contains two logs named ${JSON.stringify(name)}, which this version of Walrus never creates. ` +
+        `No log was changed. Restore the directory from a replica or a backup; walrus verify lists both logs.`,
     );
   }
 }

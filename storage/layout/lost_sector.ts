@@ -1,30 +1,30 @@
 /**
- * A failing disk loses a whole sector, or a block of the file system, which then reads as zeroes. Zeroes also
- * mark the end of the frames. The two look alike only if a frame would begin at the start of a sector:
- * anywhere else the end of the previous frame would be lost too. At the start of a sector recovery
- * therefore looks further before it takes zeroes for the end.
+ * A failing disk can lose an entire sector or file system block, which then reads as zeroes. Zeroes also mark the end
+ * of the frames. The two cases are ambiguous only if the next frame would start on a sector boundary; anywhere else,
+ * the end of the previous frame would also be lost. On a sector boundary, recovery therefore reads further before it
+ * treats zeroes as the end.
  *
  * @module
  */
 
 import { DiskError } from "../../world/mod.ts";
 
-/** The smallest unit that a disk loses. */
+/** The smallest unit that a disk can lose. */
 export const SECTOR_BYTES = 512;
-/** The largest unit that is looked for: a block of the file system. */
+/** The largest lost unit that recovery detects: one file system block. */
 export const BLOCK_BYTES = 4096;
 /**
- * Bytes to read where a lost sector would begin. If all are zeroes, the frames end there. Otherwise the
- * rest of the lost frame, or later frames, would be among them.
+ * Number of bytes to read where a lost sector could start. If all are zero, the frames end there. After a lost sector,
+ * this range would contain the remainder of the lost frame or later frames.
  */
 export const LOOK_AHEAD_BYTES: number = 2 * BLOCK_BYTES;
 
-/** Whether a read failed because the device lost what was written. Data next to it may be fine. */
+/** Returns whether a read failed with a media error. Adjacent data may still be readable. */
 export function isLostSector(error: unknown): error is DiskError {
   return error instanceof DiskError && error.op === "read" && error.code === "Io";
 }
 
-/** Whether a disk can lose the bytes from here on without losing any before them. */
+/** Returns whether the offset is on a sector boundary, where a loss can start without affecting earlier bytes. */
 export function isSectorStart(fileOffset: number): boolean {
   return fileOffset % SECTOR_BYTES === 0;
 }

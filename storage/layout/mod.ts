@@ -1,7 +1,7 @@
 /**
- * The format on disk: data files with extents, frames (`frame.ts`), the catalog
- * (`catalog_record.ts`), checkpoints (`checkpoint.ts`) and the cold list (`cold_record.ts`). Finds,
- * encodes and decodes; makes no decisions. Uses `common/`.
+ * The on-disk format: data files with extents, frames (`frame.ts`), the catalog (`catalog_record.ts`), checkpoints
+ * (`checkpoint.ts`) and the cold list (`cold_record.ts`). This module locates, encodes and decodes data, and contains
+ * no policy. Uses `common/`.
  *
  * @module
  */

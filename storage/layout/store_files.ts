@@ -1,13 +1,14 @@
 /**
  * The names of a store's files.
  *
- * | name | holds | when it is missing or damaged |
- * | ---- | ----- | ----------------------------- |
- * | `LOCK` | nothing; its lock shows that a process uses the directory | created again |
- * | `checkpoint-a`, `checkpoint-b` | the index (checkpoint.ts) | one: the other is used; both: the store does not open |
- * | `cold-00000001-a`, `cold-00000001-b` | the index of sealed logs (cold_record.ts) | one: the other is used, and both are rewritten; the same record in both: the store does not open |
- * | `data-00000001` … | the logs' extents (data_files.ts) | missing: the store does not open; damaged: reads of its records fail and say where |
- * | `reserve` | space for a full disk (writing/reserve.ts) | created again |
+ * | name | contents | if missing or corrupt |
+ * | ---- | -------- | --------------------- |
+ * | `LOCK` | empty; locked by the process that uses the directory | recreated |
+ * | `checkpoint-a`, `-b` | the index (checkpoint.ts) | one: the other is used; both: the open fails |
+ * | `cold-00000001-a`, `-b` | the index of sealed logs (cold_record.ts) | one: both are rewritten from the other; |
+ * |  |  | the same record in both: its log is dropped, or the open fails (cold/found_cold_logs.ts) |
+ * | `data-00000001` … | extents (data_files.ts) | missing: the open fails; corrupt: affected reads fail |
+ * | `reserve` | reserved space for a full disk (writing/reserve.ts) | recreated |
  *
  * @module
  */
@@ -16,10 +17,10 @@ import { CHECKPOINT_NAMES } from "./checkpoint.ts";
 import { coldFileGeneration } from "./cold_record.ts";
 import { dataFileNumber } from "./data_files.ts";
 
-/** The file that holds back disk space. */
+/** The file that holds the reserved space. */
 export const RESERVE_FILE = "reserve";
 
-/** Whether a store may have created a file of that name. Other programs may use such names, too. */
+/** Returns whether a store may have created a file with this name. Other programs may use the same names. */
 export function isStoreFile(name: string): boolean {
   return CHECKPOINT_NAMES.some((checkpoint) => checkpoint === name) || name === RESERVE_FILE ||
     dataFileNumber(name) !== null || coldFileGeneration(name) !== null;

@@ -1,6 +1,6 @@
 /**
- * The content of a checkpoint, as plain values: the logs, their extents, and how far each log is known
- * to reach. Catalog records change it.
+ * The contents of a checkpoint as plain values: the logs, their extents, and the known durable end of each log.
+ * Recovery applies catalog records to this image.
  *
  * @module
  */
@@ -8,7 +8,7 @@
 import type { LogPoint } from "./extent.ts";
 import type { Durability } from "../common/mod.ts";
 
-/** The journal's log, which has the catalog. */
+/** Log id of the journal, which contains the catalog. */
 export const CATALOG_LOG_ID = 1;
 /** Lower ids are reserved for the engine. */
 export const FIRST_USER_LOG_ID = 16;
@@ -23,18 +23,18 @@ export interface ExtentImage {
   first: LogPoint;
   usedBytes: number;
   lastControl: number;
-  /** The space behind its frames may hold deleted data of an earlier owner. Default: false. */
+  /** Whether the space after the frames may contain deleted data of a previous owner. Default: false. */
   hasStaleTail?: boolean;
-  /** Only during replay: the last two values when the log moved on to its next extent. */
+  /** Set only during replay: the final `usedBytes` and `lastControl`, as recorded when the next extent was added. */
   closed?: { usedBytes: number; lastControl: number };
 }
 
-/** The space of an extent. */
+/** The location and size of an extent. */
 export type ExtentLocation = Pick<ExtentImage, "fileNumber" | "start" | "sizeBytes">;
 
-/** Where a log's record is in the cold list. */
+/** The location of a log's record in the cold list. */
 export interface ColdLocation {
-  /** The number of records before it. */
+  /** Zero-based index of the record. */
   readonly ordinal: number;
   readonly offset: number;
   readonly lengthBytes: number;
@@ -43,25 +43,25 @@ export interface ColdLocation {
 /** The cold list in a checkpoint. */
 export interface ColdListImage {
   generation: number;
-  /** Bytes and records at the beginning of its files. What follows doesn't count. */
+  /** Length in bytes and number of records of the valid prefix of the files. Any data beyond it is ignored. */
   lengthBytes: number;
   records: number;
-  /** One bit for each record: whether its log belongs to this checkpoint. */
+  /** One bit per record, set if its log belongs to this checkpoint. */
   live: Uint8Array;
 }
 
-/** Whether the log of a cold record belongs to the checkpoint. */
+/** Returns whether the log of a cold record belongs to the checkpoint. */
 export function isLiveRecord({ live }: ColdListImage, ordinal: number): boolean {
   return ((live[Math.floor(ordinal / 8)] ?? 0) & 1 << ordinal % 8) !== 0;
 }
 
-/** A range that can't be read, in a checkpoint. */
+/** An unreadable range of a log, in a checkpoint. */
 export interface CorruptRangeImage {
   fileNumber: number;
-  /** The bad frame's place in its file. */
+  /** File offset of the corrupt frame. */
   fileOffset: number;
   first: LogPoint;
-  /** Where the log continues: at the next valid frame. */
+  /** The point of the next valid frame, where the log continues. */
   next: LogPoint;
 }
 
@@ -69,46 +69,46 @@ export interface CorruptRangeImage {
 export interface LogImage {
   id: number;
   name: string;
-  /** `null`: the store's default. */
+  /** `null` selects the store's default. */
   durability: Durability | null;
   isUncertain: boolean;
-  /** The first record that still exists. */
+  /** The first retained record. */
   start: LogPoint;
-  /** How far the log is known to be durable. This point is in the last extent that begins at or before it. */
+  /** The point up to which the log is known to be durable. It lies in the last extent that starts at or before it. */
   known: LogPoint;
   extents: ExtentImage[];
   damage: CorruptRangeImage[];
-  /** Set if the cold list has this image. Then `extents` may be empty although the log has some. */
+  /** Set if the image is in the cold list. `extents` is then empty until it is loaded. */
   cold?: ColdLocation;
 }
 
-/** Everything about a store, except its frames. */
+/** All persistent state of a store, except its frames. */
 export interface StoreImage {
-  /** Grows by one with every checkpoint. */
+  /** Incremented for each checkpoint. */
   sequence: number;
   /** A random id that identifies this directory. */
   storeId: string;
   salt: number;
-  /** Of the process that wrote this. All frames that it writes from then on carry it. */
+  /** The journal epoch when the checkpoint was written. Frames that are written afterwards carry it. */
   journalEpoch: number;
   nextGeneration: number;
   nextLogId: number;
   isClean: boolean;
-  /** Identifies the boot of the machine in which `journalEpoch` began; "" if unknown. */
+  /** The host's boot id when `journalEpoch` started, or "" if unknown. */
   bootId: string;
-  /** The durability of logs without one of their own. */
+  /** The default durability of the logs. */
   durability: Durability;
   logs: LogImage[];
   /** Absent until a log has become cold. */
   coldList?: ColdListImage | undefined;
 }
 
-/** Removes damage in records that were trimmed. */
+/** Removes the corrupt ranges that lie entirely before the start of the log. */
 export function dropTrimmedCorruptRanges(log: LogImage): void {
   log.damage = log.damage.filter(({ next }) => next.position > log.start.position);
 }
 
-/** A copy that stays as it is when the log changes. */
+/** Returns a snapshot that is unaffected by later changes to the log. */
 export function copyLogImage(log: LogImage): LogImage {
   const extents = log.extents.map((extent) => {
     const { fileNumber, start, sizeBytes, journalEpoch, generation, first } = extent;
@@ -128,7 +128,7 @@ export function copyLogImage(log: LogImage): LogImage {
   return { ...log, known: { ...log.known }, extents };
 }
 
-/** An empty log. */
+/** Returns the image of an empty log. */
 export function newLogImage(
   id: number,
   name: string,

@@ -57,7 +57,7 @@ Deno.test("Walrus refuses a payload that is neither text nor bytes", async () =>
   const walrus = await openWalrusOn(drive, { limits: TINY_LIMITS });
   for (const misfit of [{ order: 1 }, Uint16Array.of(258), undefined] as unknown[] as string[]) {
     const append = walrus.appendForTopic("topic", misfit);
-    await assert.rejects(append, /^TypeError: A payload is a text or a Uint8Array, not /);
+    await assert.rejects(append, /^TypeError: A payload must be a string or a Uint8Array, not /);
     await assert.rejects(walrus.batchAppendForTopic("topic", ["good", misfit]), TypeError);
   }
   assert.deepEqual([...walrus.topicEntryCounts()], []);

@@ -1,5 +1,5 @@
 /**
- * The storage engine as a library: {@link Walrus}. Uses the rest of `storage/`, and the machine's disk and clock.
+ * The storage engine as a library: {@link Walrus}. Uses the rest of `storage/`, and the host's disk and clock.
  *
  * @module
  */

@@ -1,12 +1,12 @@
 /**
- * One topic: a log of the engine, whose last control record is the read position.
+ * A library topic is one log whose last control record holds the read position.
  *
  * | bytes | field of a control record |
  * | ----- | ----- |
  * | 8 | offset of the next entry to read |
  *
- * ⛔ The position is in the log of its entries, so it can't outlive them. In a log of its own it could: after a crash new
- * entries would get the offsets of lost ones that were read, and nobody would read them.
+ * ⛔ The read position is stored in the same log as the entries, so that it cannot outlive them. In a separate log it
+ * could: after a crash, new entries would reuse the offsets of consumed entries that were lost, and would be skipped.
  *
  * @module
  */
@@ -23,56 +23,56 @@ import {
 
 /** One entry and its offset. */
 export interface TopicEntry {
-  /** The entry's place in its topic, counted from 0. */
+  /** Zero-based offset of the entry in its topic. */
   offset: number;
   payload: Uint8Array;
 }
 
-/** What all topics of a `Walrus` share. */
+/** State and settings shared by all topics of a `Walrus`. */
 export interface TopicHost {
   readonly logger: Logger;
   /** See `WalrusOptions`. */
   readonly persistEvery: number;
-  /** So much is read from a topic before its space is freed. */
+  /** Number of bytes consumed from a topic between trims. */
   readonly trimEveryBytes: number;
-  /** Entries that `readNext` returns next, without reading again. In the order of last use. */
+  /** Read-ahead cache for `readNext`, least recently used topic first. */
   readonly ahead: Map<Topic, TopicEntry[]>;
 }
 
-/** Size of a read for `readNext`, and the number of topics that keep its result: 64 MiB in all. */
+/** Read-ahead size for `readNext`, and the maximum number of cached topics: 64 MiB in total. */
 const AHEAD = { bytes: 256 * 1024, topicsMax: 256 };
-/** What an entry takes besides its payload, with the record that moves the read position. */
+/** Storage overhead per entry, including the control record that advances the read position. */
 const ENTRY_BYTES = 16;
 
-/** The names of topics' logs begin with this, so that they differ from those of a node. */
+/** Prefix of the topics' log names. It distinguishes them from the logs of a server node. */
 const PREFIX = "t/";
 
-/** The name of a topic's log. */
+/** Returns the log name of a topic. */
 export function logNameOf(topic: string): string {
   return PREFIX + topic;
 }
 
-/** The topic of a log. */
+/** Returns the topic name of a log. */
 export function topicNameOf({ name }: Log): string {
   return name.slice(PREFIX.length);
 }
 
-/** A topic's state. */
+/** Owns the read position of one topic, and trims its log as entries are consumed. Used by `Walrus`. */
 export class Topic {
   readonly log: Log;
   readonly #host: TopicHost;
-  /** One past the last acknowledged entry. Later ones can't be read yet. */
+  /** One past the last acknowledged entry. Later entries are not yet readable. */
   #readable: number;
-  /** Offset of the next entry to return. Known after {@link #findNext}. */
+  /** Offset of the next entry to return. Valid after {@link #findNext}. */
   #next = 0;
-  /** The read position that is durable. */
+  /** The durable read position. */
   #persisted = 0;
   #finding: Promise<void> | null = null;
-  /** Moves that are not durable yet, in order: where their records are, and the read position before. */
+  /** In-flight read position updates, in order: the record's log position, and the previous read position. */
   readonly #moves: { position: number; before: number }[] = [];
-  /** Reads run one after another, but wait together until their moves are durable. */
+  /** Tail of the read queue. Reads are serialized, but wait concurrently for their updates to become durable. */
   #turn: Promise<unknown> = Promise.resolve();
-  /** Read since the last attempt to free space. */
+  /** Bytes consumed since the last trim attempt. */
   #readBytes = 0;
   #trimming: Promise<void> | null = null;
   #growth = Promise.withResolvers<void>();
@@ -83,19 +83,19 @@ export class Topic {
     this.#readable = log.endOffset;
   }
 
-  /** Resolves at the next acknowledged append, or at {@link wake}. */
+  /** Resolves on the next acknowledged append, or when {@link wake} is called. */
   get grown(): Promise<void> {
     return this.#growth.promise;
   }
 
-  /** Resolves with the offset of the entry that comes next. */
+  /** Resolves with the offset of the next entry to read. */
   async next(): Promise<number> {
     await this.#findNext();
     this.#undoRejected();
     return this.#next;
   }
 
-  /** Resolves with the offset of the first entry. */
+  /** Appends a batch, and resolves with the offset of its first entry. */
   async append(batch: RecordBatch): Promise<number> {
     this.#undoRejected();
     const { endOffset } = this.log;
@@ -106,9 +106,9 @@ export class Topic {
     return endOffset;
   }
 
-  /** Acknowledged entries from an offset on, up to `maxBytes`: at least one if there is one, but perhaps not all that fit. */
+  /** Reads acknowledged entries from `offset`, up to `maxBytes`. Returns at least one if any exists, but maybe not all. */
   async readFrom(offset: number, maxBytes: number): Promise<TopicEntry[]> {
-    if (!(maxBytes >= 0)) throw new RangeError(`maxBytes is a number from 0 on, not ${maxBytes}.`);
+    if (!(maxBytes >= 0)) throw new RangeError(`Invalid maxBytes ${maxBytes}: expected a non-negative number.`);
     const entries: TopicEntry[] = [];
     if (offset >= this.#readable) return entries;
     const reader = new RecordReader((await this.log.readFromOffset(offset, { maxBytes })).bytes);
@@ -118,33 +118,33 @@ export class Topic {
     return entries;
   }
 
-  /** Reads from the read position on: one entry, or up to `maxBytes`. With `checkpoint` the position moves. */
+  /** Reads one entry, or up to `maxBytes`, at the read position. Advances the position if `checkpoint` is set. */
   async read(options: { maxBytes: number | null; checkpoint: boolean }): Promise<Uint8Array[]> {
     const taking = this.#turn.then(() => this.#take(options));
     this.#turn = taking.catch(() => {});
     const { entries, moved } = await taking;
-    // The next read need not wait until this move is durable.
+    // Wait outside the queue, so that the next read can start before this update is durable.
     await moved;
     if (this.#readBytes >= this.#host.trimEveryBytes) void this.trim();
     return entries.map(({ payload }) => payload);
   }
 
-  /** Makes the read position durable, and frees the space before it. */
+  /** Persists the read position, and frees the space before it. */
   async settle(): Promise<void> {
     await this.#turn;
     if (this.#next > this.#persisted) await this.#move(this.#persisted);
     await this.trim();
   }
 
-  /** Makes all who wait for {@link grown} check again. */
+  /** Wakes all callers that are waiting for {@link grown}. */
   wake(): void {
     this.#growth.resolve();
     this.#growth = Promise.withResolvers();
   }
 
   /**
-   * Frees the space before the durable read position. After damage or on a full disk it may stay taken until the next
-   * attempt. If the store has failed, the next append reports it.
+   * Frees the space before the durable read position. Never rejects: after corruption or on a full disk, the next
+   * attempt retries. If the store has failed, the next append reports it.
    */
   trim(): Promise<void> {
     return this.#trimming ??= this.#trim().catch(() => {}).finally(() => this.#trimming = null);
@@ -159,13 +159,13 @@ export class Topic {
       entries = maxBytes === null
         ? await this.#takeOne(from, checkpoint)
         : await this.readFrom(from, maxBytes);
-      // A refused move may have set the position back while this read waited for the disk.
+      // A rejected update may have rolled back the position while this read was waiting for the disk.
       this.#undoRejected();
     } while (this.#next !== from);
     if (!checkpoint || entries.length === 0) return { entries, moved: null };
     this.#next = from + entries.length;
     for (const { payload } of entries) this.#readBytes += payload.length + ENTRY_BYTES;
-    // Compared with the durable position, because a crash would repeat everything after it.
+    // Compare with the durable position, because everything after it is redelivered after a crash.
     const isDue = this.#next - this.#persisted >= this.#host.persistEvery;
     return { entries, moved: isDue ? this.#move(from) : null };
   }
@@ -182,12 +182,12 @@ export class Topic {
     return taken;
   }
 
-  /** Finds the read position. It was trimmed if everything before the log's start was read. */
+  /** Loads the read position. If its control record was trimmed, the position is the start of the log. */
   #findNext(): Promise<void> {
     return this.#finding ??= this.log.lastControl().catch((error) => {
       if (!(error instanceof CorruptionError)) throw error;
       const { message: reason } = error;
-      this.#host.logger.log("warn", "a read position is damaged: entries are read again", {
+      this.#host.logger.log("warn", "a read position is corrupt; entries will be redelivered", {
         reason,
       });
       return null;
@@ -200,7 +200,7 @@ export class Topic {
     });
   }
 
-  /** Appends the read position. `before`: where it goes back to if the log refuses that. */
+  /** Appends the read position to the log. If the append is rejected, the position rolls back to `before`. */
   async #move(before: number): Promise<void> {
     const offset = this.#next;
     this.#moves.push({ position: this.log.endPosition, before });
@@ -215,9 +215,9 @@ export class Topic {
   }
 
   /**
-   * ⛔ Goes back to the first entry whose move was refused: it was not returned, so it must be read again. The caller
-   * of a refused move learns of it later than others may read or append. But the log's end shows it at once, if this is
-   * called before each append: a refused record's position is at or after the end.
+   * ⛔ Rolls back to the first entry whose position update was rejected, because that entry was never returned. Other
+   * reads and appends may run before the rejection is delivered, so this detects it from the log's end: a rejected
+   * record's position is at or after the end. That holds only if this is called before every append.
    */
   #undoRejected(): void {
     const { endPosition } = this.log;
@@ -237,8 +237,8 @@ export class Topic {
       const { firstOffset, firstPosition } = await log.readFromOffset(offset, { maxBytes: 0 });
       position = firstPosition + offset - firstOffset;
     }
-    // On a full disk the newest records may only be in the journal, and a trim behind them is refused. So the older ones
-    // go first, and make room.
+    // On a full disk, the newest records may exist only in the journal, and trimming them is rejected. Trim older
+    // records first to free space.
     for (let kept = 0;; kept = 2 * kept + 1) {
       try {
         if (kept > 0) await log.trimHead(Math.max(log.startPosition, position - kept));

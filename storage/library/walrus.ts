@@ -21,41 +21,41 @@ import { logNameOf, Topic, type TopicEntry, type TopicHost, topicNameOf } from "
 
 /** The default `maxBytes` of `batchReadForTopic` and `readFrom`. */
 const READ_BYTES = 1 << 20;
-/** So much is read from a topic before its space is freed. */
+/** Number of bytes consumed from a topic between trims. */
 const TRIM_EVERY_BYTES = 4 << 20;
-/** Space that only reads may use on a full disk. They free space, and so make room. */
+/** Space reserved for read position updates, so that reads can still free space on a full disk. */
 const RESERVE_BYTES = 4 << 20;
 
 /** Options of `Walrus.open`. */
 export interface WalrusOptions {
-  /** The directory of the files. Default: `./walrus-data`. */
+  /** The data directory. Default: `./walrus-data`. */
   dataDir?: string;
   /**
-   * The read position is stored each time that so many entries were read. With 1, the default, it is durable before an
-   * entry is returned, so none is returned twice. With more, a crash repeats up to so many entries.
+   * Persist the read position after this many entries. With 1, the default, it is durable before an entry is returned,
+   * so no entry is returned twice. With a larger value, up to that many entries are redelivered after a crash.
    */
   persistEvery?: number;
   /**
-   * When an append resolves. `each` (the default): after a sync that covers it, so that it survives a power
-   * failure. Otherwise after the write, with a sync every so many milliseconds, or none.
+   * Controls when an append resolves. `each` (the default): after an fsync, so that it survives a power failure.
+   * `{ ms }`: after the write, with an fsync at that interval. `none`: after the write.
    */
   fsync?: Durability;
-  /** Use plain file calls, even if io_uring is available. */
+  /** Use ordinary file I/O even if io_uring is available. */
   disableUring?: boolean;
-  /** Gets warnings as lines of text. Default: stderr. */
+  /** Receives each warning as a line of text. Default: write to stderr. */
   log?: (line: string) => void;
 }
 
 /**
- * A write-ahead log with many topics in one directory. Only one process at a time can use it.
+ * A write-ahead log with many topics in one directory. Only one process can use the directory at a time.
  *
- * All appends that wait share one sync. Each topic has one durable read position, which `readNext` and
- * `batchReadForTopic` move. The space before it is freed. Reads from an offset (`readFrom`, `entries`) don't
- * move it.
+ * Concurrent appends share one fsync. Each topic has one durable read position, which `readNext` and
+ * `batchReadForTopic` advance. The space before that position is freed. Reads by offset (`readFrom`, `entries`) do not
+ * advance it.
  *
- * ⚠ In a Worker, call `close()` and wait for it before the Worker is ended (`terminate()`). With io_uring a
- * commit in flight continues without the Worker, on memory and descriptors that may be in other use by then. That
- * usually ends the whole process. `disableUring` does not have this problem.
+ * ⚠ In a Worker, await `close()` before calling `terminate()`. With io_uring, an in-flight commit outlives the Worker
+ * and accesses memory and descriptors that may have been reused, which usually crashes the process. `disableUring`
+ * avoids this problem.
  *
  * @example
  * ```ts
@@ -84,17 +84,16 @@ export class Walrus implements AsyncDisposable {
   }
 
   /**
-   * Opens the topics of a directory.
+   * Opens a data directory, and creates it if necessary.
    *
-   * By default appends resolve after a sync (`fsync: "each"`). The Rust library with the same interface syncs
-   * every 200 ms instead; `fsync: { ms: 200 }` does the same here.
+   * By default, appends resolve after an fsync (`fsync: "each"`). The Rust library with the same interface syncs every
+   * 200 ms instead; use `fsync: { ms: 200 }` for that behavior.
    *
-   * @param options The directory, the durability and more. All of them have defaults.
-   * @throws {DiskError} `Locked`: another process uses the directory, or this one has it open already. `Denied`:
-   * it can't be written.
-   * @throws {ForeignDirectoryError} Its checkpoints are damaged, another program's, or of a newer format.
-   * @throws {CorruptionError} Its journal is corrupt. `walrus verify` shows what is readable up to the damage.
-   * @throws {UnstableDiskError} The disk gives different bytes each time it is read.
+   * @param options The directory, durability mode and other settings. All are optional.
+   * @throws {DiskError} `Locked` if this or another process has the directory open. `Denied` if it is not writable.
+   * @throws {ForeignDirectoryError} The checkpoints are corrupt, belong to another program, or have a newer format.
+   * @throws {CorruptionError} The journal is corrupt. `walrus verify` reports what is still readable.
+   * @throws {UnstableDiskError} The disk returns different data on each read.
    * @throws {RangeError} An option has an invalid value.
    *
    * @example
@@ -113,7 +112,7 @@ export class Walrus implements AsyncDisposable {
     checkOptions(options);
     if (!("Deno" in globalThis)) {
       throw new Error(
-        "Walrus.open() needs Deno, whose file calls it uses. On Node, use the client: @walrus/walrus/client.",
+        "Walrus.open() requires Deno's file APIs. On Node, use the client: @walrus/walrus/client.",
       );
     }
     const { dataDir = "./walrus-data", disableUring = false, log = stderrSink() } = options;
@@ -125,7 +124,7 @@ export class Walrus implements AsyncDisposable {
   }
 
   /**
-   * Opens it in a given world. It owns the disk from then on.
+   * Opens a `Walrus` in an injected environment, and takes ownership of its disk.
    *
    * @internal
    */
@@ -141,7 +140,7 @@ export class Walrus implements AsyncDisposable {
       const store = await openLogStore(world, {
         durability,
         bootId,
-        // Tiny stores, which tests have, have no room for a reserve.
+        // Custom limits are used for tiny test stores, which are too small for reserved space.
         ...(limits === undefined
           ? { reserve: { bytes: RESERVE_BYTES, mayUseReserve } }
           : { limits }),
@@ -163,10 +162,10 @@ export class Walrus implements AsyncDisposable {
    *
    * @param topic Up to 598 bytes of UTF-8.
    * @param payload The entry. A string is stored as UTF-8.
-   * @returns The entry's offset, when the entry is as durable as `fsync` says.
-   * @throws {IllFormedTextError} The topic or the string has half of a surrogate pair in it.
-   * @throws {DiskFullError} Nothing was lost. Try again when there is room.
-   * @throws {StoreFailedError} A sync failed earlier. Close and open it again.
+   * @returns The entry's offset, once the entry meets the `fsync` setting.
+   * @throws {IllFormedTextError} The topic or payload contains an unpaired surrogate.
+   * @throws {DiskFullError} No data was lost. Retry when there is free space.
+   * @throws {StoreFailedError} An earlier fsync failed. Close and reopen the `Walrus`.
    *
    * @example
    * ```ts
@@ -183,7 +182,7 @@ export class Walrus implements AsyncDisposable {
   }
 
   /**
-   * Appends all entries or none. Their bytes, and 4 more for each entry, can be 256 MiB at most.
+   * Appends the entries atomically. Their total size, plus 4 bytes per entry, must not exceed 256 MiB.
    *
    * @param topic Up to 598 bytes of UTF-8.
    * @param payloads The entries, in order.
@@ -207,15 +206,15 @@ export class Walrus implements AsyncDisposable {
     topic: string,
     payloads: readonly (Uint8Array | string)[],
   ): Promise<number> {
-    // A text has elements, too: its characters would become entries.
-    if (!Array.isArray(payloads)) throw new TypeError("The payloads of a batch are an array.");
+    // A string is iterable too, and each of its characters would become an entry.
+    if (!Array.isArray(payloads)) throw new TypeError("The payloads of a batch must be an array.");
     const batch = new RecordBatchBuilder();
     for (const payload of payloads) batch.add(payloadBytes(payload));
     try {
-      // The topic comes last: a refused append must not create one.
+      // Look up the topic only after validation, so that an invalid append does not create it.
       return await this.#topic(topic).append(batch);
     } catch (error) {
-      // ⛔ Otherwise a disk that is full of what was read a little at a time would stay so.
+      // ⛔ Trim all topics. Otherwise consumed data below each topic's trim threshold could keep the disk full.
       if (error instanceof DiskFullError) {
         await Promise.all([...this.#topics.values()].map((other) => other.trim()));
       }
@@ -224,12 +223,12 @@ export class Walrus implements AsyncDisposable {
   }
 
   /**
-   * The next entry of the topic, or `null` if there is none yet.
+   * Returns the next entry of the topic, or `null` if there is none yet.
    *
-   * @param topic The topic. One that does not exist has no entries.
-   * @param options With `checkpoint` (the default) the read position moves past the entry: durably before it is
-   * returned, or every so many entries (`persistEvery`). Without it the position stays.
-   * @throws {CorruptionError} The entry is damaged on disk.
+   * @param topic The topic name. An unknown topic is treated as empty.
+   * @param options If `checkpoint` is true (the default), the read position advances past the entry, and is persisted
+   * according to `persistEvery`. If it is false, the call only peeks.
+   * @throws {CorruptionError} The entry is corrupt on disk.
    *
    * @example
    * ```ts
@@ -252,11 +251,11 @@ export class Walrus implements AsyncDisposable {
   }
 
   /**
-   * The next entries of the topic, in order: at least one if there is one, even if it exceeds `maxBytes`. There may be more
-   * that would fit, so call it until it returns none.
+   * Returns the next entries of the topic, in order. Returns at least one if any exists, even if it exceeds `maxBytes`.
+   * It may return fewer entries than would fit, so call it until the result is empty.
    *
-   * @param topic The topic.
-   * @param options `maxBytes`: the most bytes, with 4 more for each entry (default 1 MiB).
+   * @param topic The topic name.
+   * @param options `maxBytes`: maximum total size, counting 4 extra bytes per entry (default 1 MiB).
    * `checkpoint`: see `readNext`.
    * @throws {CorruptionError}
    *
@@ -279,12 +278,12 @@ export class Walrus implements AsyncDisposable {
   }
 
   /**
-   * Entries from an offset on. Does not move the read position. At least one if there is one.
+   * Returns entries starting at an offset, at least one if any exists. Does not advance the read position.
    *
-   * @param topic The topic.
-   * @param offset Of the first entry. Entries before the read position may be deleted already.
+   * @param topic The topic name.
+   * @param offset Offset of the first entry. Entries before the read position may already be deleted.
    * @param options `maxBytes`: see `batchReadForTopic`.
-   * @throws {OutOfRangeError} The entry was deleted, or the offset is not a whole number.
+   * @throws {OutOfRangeError} The entry was deleted, or the offset is not a non-negative integer.
    * @throws {CorruptionError}
    *
    * @example
@@ -305,17 +304,17 @@ export class Walrus implements AsyncDisposable {
   ): Promise<TopicEntry[]> {
     this.#mustBeOpen();
     if (!Number.isSafeInteger(offset) || offset < 0) {
-      throw new OutOfRangeError(`An offset is a whole number from 0 on, not ${offset}.`);
+      throw new OutOfRangeError(`Invalid offset ${offset}: expected a non-negative integer.`);
     }
     return await this.#topics.get(topic)?.readFrom(offset, maxBytes) ?? [];
   }
 
   /**
-   * All entries from an offset on, and then new ones as they arrive, until you leave the loop or the signal aborts. Does
-   * not move the read position.
+   * Iterates over the entries from an offset, then follows new entries until the loop exits or the signal aborts. Does
+   * not advance the read position.
    *
-   * @param topic The topic. It is created if it does not exist.
-   * @param options `from`: the first offset (default: the read position). `signal`: ends the iteration.
+   * @param topic The topic name. The topic is created if it does not exist.
+   * @param options `from`: the first offset (default: the read position). `signal`: stops the iteration.
    * @throws {CorruptionError}
    *
    * @example
@@ -354,7 +353,7 @@ export class Walrus implements AsyncDisposable {
     try {
       let offset = from ?? await topic.next();
       while (!signal.aborted && this.#closing === null) {
-        // ⛔ Before the read, which may miss an entry that comes during it.
+        // ⛔ Get the promise before reading, so that an entry appended during the read is not missed.
         const { grown } = topic;
         const entries = await this.readFrom(name, offset);
         for (const entry of entries) {
@@ -370,8 +369,8 @@ export class Walrus implements AsyncDisposable {
   }
 
   /**
-   * The number of entries that were appended to the topic so far, including consumed ones. This is also the offset
-   * of the next one.
+   * Returns the number of entries ever appended to the topic, including consumed ones. This is also the offset of the
+   * next entry.
    *
    * @example
    * ```ts
@@ -389,7 +388,7 @@ export class Walrus implements AsyncDisposable {
   }
 
   /**
-   * The {@link topicEntryCount} of all topics.
+   * Returns the {@link topicEntryCount} of every topic.
    *
    * @example
    * ```ts
@@ -406,7 +405,7 @@ export class Walrus implements AsyncDisposable {
   }
 
   /**
-   * Payload bytes of the topic that are still stored.
+   * Returns the number of payload bytes that the topic still stores.
    *
    * @example
    * ```ts
@@ -423,7 +422,7 @@ export class Walrus implements AsyncDisposable {
   }
 
   /**
-   * The offset of the entry that `readNext` returns next.
+   * Returns the offset of the entry that `readNext` will return next.
    *
    * @example
    * ```ts
@@ -440,21 +439,21 @@ export class Walrus implements AsyncDisposable {
     return await this.#topics.get(topic)?.next() ?? 0;
   }
 
-  /** Makes everything appended so far durable, whatever `fsync` says. */
+  /** Makes all previous appends durable, regardless of the `fsync` setting. */
   async sync(): Promise<void> {
     this.#mustBeOpen();
     await Promise.all(this.#store.list().map((log) => log.sync()));
   }
 
   /**
-   * Makes appends and read positions durable, frees space, and releases the directory.
-   * @throws {StoreFailedError | DiskError} The disk failed. Entries that were appended without a sync may be lost.
+   * Makes appends and read positions durable, frees consumed space, and unlocks the directory.
+   * @throws {StoreFailedError | DiskError} The disk failed. Unsynced entries may be lost.
    */
   close(): Promise<void> {
     return this.#closing ??= this.#close();
   }
 
-  /** The same as {@link close}. */
+  /** Calls {@link close}. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
   }
@@ -468,7 +467,7 @@ export class Walrus implements AsyncDisposable {
     } finally {
       await this.#store.close().finally(() => this.#disk.close());
     }
-    // A background sync may have failed when no call was waiting. Report it now.
+    // Report a background sync failure that no caller has observed yet.
     if (this.#store.failure !== null) throw this.#store.failure;
   }
 
@@ -491,25 +490,25 @@ export class Walrus implements AsyncDisposable {
   }
 
   #mustBeOpen(): void {
-    if (this.#closing !== null) throw new LogClosedError("This Walrus is closed.");
+    if (this.#closing !== null) throw new LogClosedError("This Walrus instance is closed.");
   }
 }
 
-/** The longest time between two syncs that a timer can wait for. */
+/** Maximum sync interval in milliseconds, which is the maximum delay of a timer. */
 const FSYNC_MS_MAX = 2 ** 31 - 1;
 
-/** Checks the options: a misspelt value must not mean "no sync". @throws {RangeError} */
+/** Validates the options, so that a typo cannot silently disable fsync. @throws {RangeError} */
 function checkOptions({ dataDir, fsync = "each", persistEvery = 1 }: WalrusOptions): void {
   if (dataDir === "" || dataDir?.isWellFormed() === false) {
-    throw new RangeError(`dataDir is the path of a directory, not ${JSON.stringify(dataDir)}.`);
+    throw new RangeError(`Invalid dataDir ${JSON.stringify(dataDir)}: expected a directory path.`);
   }
   if (!isWhole(persistEvery, Number.MAX_SAFE_INTEGER)) {
-    throw new RangeError(`persistEvery is a whole number from 1 on, not ${persistEvery}.`);
+    throw new RangeError(`Invalid persistEvery ${persistEvery}: expected a positive integer.`);
   }
   if (fsync !== "each" && fsync !== "none" && !isWhole(fsync?.ms, FSYNC_MS_MAX)) {
     throw new RangeError(
-      `fsync is "each", "none" or { ms } with a whole number from 1 to ${FSYNC_MS_MAX}, ` +
-        `not ${JSON.stringify(fsync)}.`,
+      `Invalid fsync ${JSON.stringify(fsync)}: ` +
+        `expected "each", "none" or { ms } with an integer from 1 to ${FSYNC_MS_MAX}.`,
     );
   }
 }

@@ -26,7 +26,7 @@ import {
   NO_PIECES,
   type Piece,
   type PieceOwner,
-  positionsOf,
+  fetchOffsets,
   Staging,
 } from "./staging.ts";
 import type { StoreParts } from "./store_parts.ts";
@@ -415,7 +415,7 @@ export class CycleLayout {
 
 /** The journal takes all that a log has in a cycle as one record. One part always fits. */
 function fitsJournalRecord(parts: readonly BufferedRecords[]): boolean {
-  return parts.length === 1 || positionsOf(parts) <= FRAME_POSITIONS_MAX;
+  return parts.length === 1 || fetchOffsets(parts) <= FRAME_POSITIONS_MAX;
 }
 
 /**

@@ -115,7 +115,7 @@ export function bodyBytesOf(parts: readonly BufferedRecords[]): number {
 }
 
 /** The positions of all these records. */
-export function positionsOf(parts: readonly BufferedRecords[]): number {
+export function fetchOffsets(parts: readonly BufferedRecords[]): number {
   let positions = 0;
   for (const { count } of parts) positions += count;
   return positions;

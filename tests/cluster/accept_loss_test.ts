@@ -66,7 +66,7 @@ Deno.test("A segment with a dead and an uncertain replica is recovered only afte
     await giveUp();
     await until("it is sealed", async () => (await stateOf(port, "t")).current_segment > segment);
     const tellsOfIt = (id: number) =>
-      running.logOf(id).some((line) => /a node was given up.*given_up/.test(line));
+      running.logOf(id).some((line) => /a node was declared lost.*lostNode/.test(line));
     await until("all nodes log that the loss was accepted", () => [2, 3].every(tellsOfIt));
     const { sealed_segments: counts, segments } = await stateOf(port, "t");
     assert.equal(counts[segment], values.length);

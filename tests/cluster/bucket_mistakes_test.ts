@@ -92,18 +92,18 @@ Deno.test("A node with a wrong name, expired objects or a copy of its disk keeps
         const { backup, problems } = await operator.overview();
         assert.deepEqual(problems, []);
         assert.match(backup!, /^file:.*bucket: \d+ s behind$/);
-        assert.equal(operator.logged(/the bucket works/).length, 1);
+        assert.equal(operator.logged(/the bucket is available/).length, 1);
         assert.match(await operator.scrape(), /^walrus_bucket_up 1$/m);
       });
 
       await step("a directory that doesn't exist, and one that isn't the right one", async () => {
         await restart(`${folder}/typo`);
-        await operator.told(/^warning node 1 can't use the bucket: there is no directory .*typo$/m);
+        await operator.told(/^warning node 1 cannot access the bucket: directory .*typo does not exist$/m);
         await restart(other);
-        await operator.told(/can't use the bucket: .*other lacks the folder/);
+        await operator.told(/cannot access the bucket: .*other is missing the folder/);
         await operator.put(4);
         assert.match(await operator.scrape(), /^walrus_bucket_up 0$/m);
-        assert.equal(operator.logged(/the bucket can't be used/).length, 2);
+        assert.equal(operator.logged(/the bucket is unusable/).length, 2);
         assert.deepEqual([existsSync(`${folder}/typo`), await namesIn(other)], [false, []]);
       });
 
@@ -145,7 +145,7 @@ Deno.test("A node with a wrong name, expired objects or a copy of its disk keeps
         await until("the new folder is verified", async () => {
           const { tieredStorage, problems } = await operator.overview();
           const isVerified = tieredStorage[0]!.startsWith(
-            `the folder ${moved.folder} was verified`,
+            `the backup in ${moved.folder} was verified`,
           );
           return isVerified && problems.length === 0;
         });
@@ -157,7 +157,7 @@ Deno.test("A node with a wrong name, expired objects or a copy of its disk keeps
         for (const name of await new DirectoryStore(bucket).folders("")) {
           await Deno.rename(`${bucket}/${name}`, `${other}/${name}`);
         }
-        await operator.told(/can't use the bucket: there is no directory/);
+        await operator.told(/cannot access the bucket: directory .* does not exist/);
         await moveBackup();
       });
     }, { nodes: 1 });
@@ -180,7 +180,7 @@ testThatNeeds("env")(
       await withCluster(environment, async (running) => {
         const operator = operatorOf(running);
         await operator.told(
-          /^error file:\S+ is not shared: node 1 doesn't see what node 2 writes/m,
+          /^error file:\S+ is not shared: node 1 cannot see the objects of node 2/m,
         );
         assert.match(await operator.scrape(), /^walrus_bucket_mismatched_nodes 1$/m);
       }, { nodes: 2, placeOf });
@@ -206,8 +206,8 @@ Deno.test({
     const bucket = { ...SETTINGS, WALRUS_BUCKET: "s3://backups/prod" };
     await withCluster({ ...environment, ...bucket }, async (running) => {
       const operator = operatorOf(running);
-      await operator.told(/node 1 can't use the bucket: GET s3:\/\/backups\/: 403 AccessDenied/);
-      assert.equal(operator.logged(/the bucket can't be used: .*Allow s3:ListBucket/).length, 1);
+      await operator.told(/node 1 cannot access the bucket: GET s3:\/\/backups\/: 403 AccessDenied/);
+      assert.equal(operator.logged(/the bucket is unusable: .*Allow s3:ListBucket/).length, 1);
       const recover = async () => {
         await operator.put(4);
         refusal = null;
@@ -217,10 +217,10 @@ Deno.test({
       await recover();
       refusal = 503;
       await operator.put(4);
-      await operator.told(/node 1 can't use the bucket: .*503/);
+      await operator.told(/node 1 cannot access the bucket: .*503/);
       await until("the backup is behind", async () => await operator.lagMs() > 3000);
       await recover();
-      await until("the log says so", () => operator.logged(/the bucket works/).length === 2);
+      await until("the log says so", () => operator.logged(/the bucket is available/).length === 2);
     }, { nodes: 1 });
   },
 });
@@ -236,7 +236,7 @@ Deno.test("walrus restore offers the last complete restore point, if the newest 
         const operator = operatorOf(running);
         await operator.put(1);
         // Until the first restore point, the lag counts from the start of the backup.
-        const hasRestorePoint = async () => (await namesIn(bucket, /\/moments\//)).length > 0;
+        const hasRestorePoint = async () => (await namesIn(bucket, /\/restore-points\//)).length > 0;
         await until("there is a restore point", hasRestorePoint);
         await operator.backedUp();
         before = await namesIn(bucket);
@@ -255,8 +255,8 @@ Deno.test("walrus restore offers the last complete restore point, if the newest 
     const at = offerIn(lacking.out)!;
     const whole = await walrus(["restore", ...from, "--at", at, "--data-dir", `${folder}/whole`]);
     assert.deepEqual([lacking.code, whole.code], [1, 0], whole.error);
-    await Deno.truncate(`${bucket}/${(await namesIn(bucket, /\/moments\//)).at(-1)}`, 2e9);
+    await Deno.truncate(`${bucket}/${(await namesIn(bucket, /\/restore-points\//)).at(-1)}`, 2e9);
     const damaged = await walrus(["restore", ...from, "--dry-run"]);
-    assert.match(damaged.error, /restore point of .* can't be used.*exceeds the limit/);
+    assert.match(damaged.error, /restore point at .* is unusable.*exceeds the limit/);
     assert.equal(offerIn(damaged.error), at);
   }));

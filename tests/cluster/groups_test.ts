@@ -158,7 +158,7 @@ Deno.test("After kill -9 of coordinators, a group's member goes on with all that
     // Our client sees the same position, but only members move it while there are any.
     const client = await WalrusClient.connect(`127.0.0.1:${clientPorts[1]}`, PATIENT);
     assert.equal((await client.offsets(TOPIC, { group: GROUP }))[0]!.committedOffset, committed);
-    await assert.rejects(client.commit(TOPIC, 0, { group: GROUP }), /only members move it/);
+    await assert.rejects(client.commit(TOPIC, 0, { group: GROUP }), /is not empty/);
     await member.leave();
     await client.commit(TOPIC, 0, { group: GROUP });
     assert.equal(await member.committed(), 0);

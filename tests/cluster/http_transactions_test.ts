@@ -91,7 +91,7 @@ Deno.test("HTTP and the TypeScript client write and move all or nothing", async 
       const before = await client.offsets("stock");
       const { json, status } = await post(two, first);
       assert.deepEqual([status, json.code], [409, "positionMoved"]);
-      assert.match(json.detail, /billing has the position 1 in orders/);
+      assert.match(json.detail, /billing has committed offset 1 in orders/);
       assert.deepEqual(await client.offsets("stock"), before);
     });
 
@@ -145,7 +145,7 @@ Deno.test("HTTP and the TypeScript client write and move all or nothing", async 
       const bad: [NewTransaction, number, RegExp][] = [
         [{}, 400, /has messages, or a group/],
         [{ messages: [{ topic: "nowhere", value: "x" }] }, 404, /unknown topic nowhere/],
-        [{ group: moving("billing", 2, 4) }, 410, /4 is beyond 3/],
+        [{ group: moving("billing", 2, 4) }, 410, /4 is beyond the high watermark 3/],
         [{ group: { name: "billing", positions: [twice, twice] } }, 400, /twice/],
       ];
       for (const [body, status, detail] of bad) {

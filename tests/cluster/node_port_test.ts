@@ -102,7 +102,7 @@ Deno.test("Once there are users, no stranger can call a node, members need nothi
           ) {
             for (const { options: { raftPort } } of running.nodes.slice(0, 2)) {
               const reply = await call(raftPort, method, { as, keys, purpose });
-              assert.match(reply, /refused this node: /, `${name} as ${JSON.stringify(as)}`);
+              assert.match(reply, /rejected this node: /, `${name} as ${JSON.stringify(as)}`);
             }
           }
         }
@@ -114,7 +114,7 @@ Deno.test("Once there are users, no stranger can call a node, members need nothi
     // The member that was away still knows of no users, and gives strangers nothing while it is alone.
     for (const node of running.nodes) await node.kill();
     third!.start();
-    const isServing = /no majority of the cluster answers.*only those that log in/;
+    const isServing = /no contact with the quorum.*only authenticated ones/;
     await until("it serves", () => running.logOf(3).some((line) => isServing.test(line)));
     await assert.rejects(
       WalrusClient.connect(third!.clientAddress, PATIENT).then((client) =>
@@ -129,7 +129,7 @@ Deno.test("Once there are users, no stranger can call a node, members need nothi
     await withExtraNode(running, { nodeId: 4 }, async ({ node, lines }) => {
       node.start();
       const reason =
-        /waiting for the cluster to let this node in.*needs a token: run walrus join-token/;
+        /waiting to join the cluster.*needs a join token: run walrus join-token/;
       await until("it is refused", () => lines.some((line) => reason.test(line)));
     });
     const WALRUS_JOIN_TOKEN = await newJoinToken(dataDir);

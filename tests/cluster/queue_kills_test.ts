@@ -194,9 +194,9 @@ async function injectFaults(running: RunningCluster, clients: Clients, client: W
     const goal = clients.takes + BETWEEN_FAULTS;
     await until("workers go on", () => clients.takes >= goal);
     const victim = 1 + Math.floor(Math.random() * running.nodes.length);
-    const isOrderly = round % ORDERLY_EVERY === 0;
-    history.count(isOrderly ? "restarts in order" : "kills");
-    if (isOrderly) await running.nodes[victim - 1]!.stop({ timeoutMs: STOP_TIMEOUT_MS });
+    const isGraceful = round % ORDERLY_EVERY === 0;
+    history.count(isGraceful ? "restarts in order" : "kills");
+    if (isGraceful) await running.nodes[victim - 1]!.stop({ timeoutMs: STOP_TIMEOUT_MS });
     else await kill(running, victim, history);
     await pause(Math.random() * DOWN_MS_MAX);
     await running.restart();

@@ -21,7 +21,7 @@ Deno.test("The first node with an emptied disk creates no second cluster", async
     await first.kill();
     await Deno.remove(first.options.dataDir, { recursive: true });
     first.start();
-    const waits = /has node 1 as a member, but this data directory is empty.*remove-node 1/;
+    const waits = /has node 1 as a member, but the data directory is empty.*remove-node 1/;
     await until("it waits", () => running.logOf(1).some((line) => waits.test(line)));
     await first.kill();
   });

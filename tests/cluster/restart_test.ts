@@ -29,10 +29,10 @@ const STORM = { WALRUS_MAX_SEGMENT_ENTRIES: "30" };
 /** How many entries must be acknowledged between two faults. */
 const BETWEEN_FAULTS = 400;
 /** Errors that a node must not cause when it shuts down. */
-const BROKEN_OFF = /ended before the reply came: (The other side closed it|.* broke: )/;
+const BROKEN_OFF = /closed before the response arrived: (Connection closed by peer|.* failed: )/;
 
 /** Lines by which nodes tell that others were silent for too long. Then clients may get any error. */
-const STOOD_STILL = /Nothing was heard|no majority confirmed anything/;
+const STOOD_STILL = /No data received|no majority confirmed anything/;
 /** A leader that was silent for a second is replaced. */
 const REPLACED = /recovering a/;
 const EXCUSED_LINES_MAX = 10;
@@ -121,7 +121,7 @@ Deno.test("After a rolling restart under load, all nodes soon lead partitions ag
     await untilAcknowledged(history, BETWEEN_FAULTS);
     await load.stop();
     const lines = nodes.flatMap(({ options }) => running.logOf(options.nodeId));
-    assert.ok(lines.some((line) => line.includes("led more than its share")));
+    assert.ok(lines.some((line) => line.includes("reduce leader imbalance")));
     const reasons = new RegExp(`${STOOD_STILL.source}|${REPLACED.source}`);
     if (!areExcused(load.errors, lines, reasons)) assert.deepEqual(load.errors, []);
     await assertAllThere(ports, history, topics);

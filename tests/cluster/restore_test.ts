@@ -142,7 +142,7 @@ async function loseAndRestore(
   const run = (...args: string[]) => walrus([...args, ...from], bucket);
   const newest = async () => {
     const backup = await Backup.open({ store, clock: new RealClock(), crc32c });
-    return await readRestorePoint(backup, backup.moments.at(-1)!.name);
+    return await readRestorePoint(backup, backup.restorePoints.at(-1)!.name);
   };
   /** Waits for a complete restore point that has begun after this call, and returns its time. */
   const nextRestorePoint = async () => {
@@ -178,7 +178,7 @@ async function loseAndRestore(
         const into = ["--addr", clientAddress, "--data-dir", options.dataDir];
         const asked = ["restore", "--topic", "mistake", "--as", "back", ...into];
         const { error } = await run(...asked);
-        const [, lastTime] = /it was deleted. The last moment that has it is --at (\S+)/.exec(
+        const [, lastTime] = /it was deleted. The last restore point with it is --at (\S+)/.exec(
           error,
         )!;
         assert.ok(lastTime! >= beforeMistake[1]!, error);
@@ -208,7 +208,7 @@ async function loseAndRestore(
 
     await step("the bucket's thread has read the logs, unless one was just deleted", () => {
       const lines = running.nodes.flatMap(({ options }) => running.logOf(options.nodeId));
-      const repeated = lines.filter((line) => /reads its logs again/.test(line));
+      const repeated = lines.filter((line) => /retrying an upload through/.test(line));
       return Promise.resolve(assert.ok(repeated.length < 3, repeated.join("\n")));
     });
     await step("dump, verify and --dry-run read the backup without a cluster", async () => {

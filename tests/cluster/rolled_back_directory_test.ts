@@ -108,7 +108,7 @@ testThatNeeds("cp")(
         await untilAcknowledged(history, ACKNOWLEDGED);
       }
       await putBack(`${dataDir}-copy`, dataDir);
-      await assertRefused(running, { node: third, why: /node 3 is an older copy/, history });
+      await assertRefused(running, { node: third, why: /node 3 was rolled back/, history });
       await replace(third, port);
       await assertWhole(running, { history, load });
     });
@@ -129,7 +129,7 @@ testThatNeeds("cp")(
       await node.kill();
       await putBack(`${dataDir}-copy`, dataDir);
       // Either the other nodes' rollback counters or the Raft leader reveal it, whichever answers first.
-      const why = /is an older copy|disk has gone back: .* end at/;
+      const why = /was rolled back|directory was rolled back: .* ends at/;
       await assertRefused(running, { node, why, history });
       await replace(node, port);
       await assertWhole(running, { history, load });
@@ -157,7 +157,7 @@ testThatNeeds("cp")(
       await putBack(`${dataDir}-copy`, dataDir);
       const refused = {
         node,
-        why: /is an older copy: the cluster has seen what it wrote/,
+        why: /was rolled back: the cluster has seen writes/,
         history,
       };
       await assertRefused(running, refused);

@@ -140,7 +140,7 @@ Deno.test({
         );
       });
       const lines = nodes.flatMap(({ options }) => running.logOf(options.nodeId));
-      const raised = lines.filter((line) => line.includes("there is no way back"));
+      const raised = lines.filter((line) => line.includes("downgrade is no longer"));
       assert.equal(raised.length, RAISES_FORMAT ? 1 : 0);
       if (RAISES_FORMAT) {
         await step(
@@ -202,7 +202,7 @@ Deno.test({
         "the format is raised",
         () =>
           nodes.some(({ options }) =>
-            logOf(options.nodeId).some((line) => line.includes("there is no way back"))
+            logOf(options.nodeId).some((line) => line.includes("downgrade is no longer"))
           ),
       );
       // No message has come since, so only metadata is in the new format. The first node that reads it ends, and the others

@@ -20,7 +20,7 @@ Deno.test("After a removal, check names the password that the node had, until it
     };
     const notes = async () =>
       (await ask<Cluster>("GET /v1/cluster")).problems.filter(({ text }) =>
-        /password that a removed node had/.test(text)
+        /password exposed to a removed node/.test(text)
       ).length;
     await ask("POST /v1/cluster/secret-rotations");
     assert.equal(await notes(), 0);

@@ -138,7 +138,7 @@ Deno.test("SIGTERM ends a node that waits to join a cluster, with code 0", async
     const node = new LocalNode({ nodeId: 2, dataDir: `${folder}/data`, ...ports, onLine });
     node.start();
     try {
-      await until("it waits", () => lines.some((line) => line.includes("waiting for the cluster")));
+      await until("it waits", () => lines.some((line) => line.includes("waiting to join")));
     } finally {
       const exit = await node.stop({ timeoutMs: STOP_TIMEOUT_MS });
       assert.deepEqual(exit, { code: 0, signal: null }, lines.join("\n"));

@@ -92,7 +92,7 @@ async function thereAndBack(
     await mustReadAll(third);
     await until(
       "the objects are copied",
-      async () => /needs no folder/.test(await tieredStorageOf(running)),
+      async () => /depends only on its own prefix/.test(await tieredStorageOf(running)),
     );
     assert.match(await tieredStorageOf(running), /segments .* are only in the bucket/);
     await removeFolder?.(id);
@@ -101,7 +101,7 @@ async function thereAndBack(
     assert.equal(await askOnce(port, "REGISTER old local_retention_bytes=-2"), "OK");
     await until(
       "check says so",
-      async () => /^all segments are on the disks/m.test(await tieredStorageOf(running)),
+      async () => /^all segments have local replicas/m.test(await tieredStorageOf(running)),
     );
   });
 }

@@ -60,7 +60,7 @@ Deno.test("Deleted messages are gone on all nodes, and the shared cursor continu
       assert.equal(await askOnce(clientPorts[i % 3]!, "GET t"), `OK entry-${i}`);
     }
     assert.equal(await askOnce(port, "GET t"), "EMPTY");
-    await assert.rejects(deleteBefore(26), /26 is beyond 25/);
+    await assert.rejects(deleteBefore(26), /26 exceeds the high watermark 25/);
     await deleteBefore(25);
     await put(port, "t", ["more"]);
     assert.equal(await askOnce(other, "GET t"), "OK more");
@@ -114,7 +114,7 @@ Deno.test("A topic keeps what its retention says and little more, and the disk s
     });
     assert.match(
       await askOnce(port, "REGISTER kept retention_ms=x"),
-      /^ERR retention\.ms=x is invalid/,
+      /^ERR invalid value "x" for retention\.ms/,
     );
   });
 });

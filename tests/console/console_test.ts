@@ -52,11 +52,11 @@ Deno.test({
         withBrowser(async (browser) => {
           const page = await browser.open(`http://127.0.0.1:${port}/`);
           await page.getByRole("link", { name: "Cluster" }).click();
-          await page.locator("#main").getByText(/use the bucket: there is no directory/).waitFor();
+          await page.locator("#main").getByText(/use the bucket: directory .* does not exist/).waitFor();
           await Deno.mkdir(`${folder}/nas`);
           await page.getByText("All is well.").waitFor();
           await page.getByText(/^Backup in file:.*nas: \d+ s behind$/).click();
-          await page.getByText("all segments are on the disks").waitFor();
+          await page.getByText("all segments have local replicas").waitFor();
         }), { nodes: 1 });
     }),
 });
@@ -278,7 +278,7 @@ async function useConsole(
     await page.getByRole("navigation").getByRole("link", { name: "Queues" }).click();
     await button.waitFor();
     await page.getByRole("link", { name: "packers" }).click();
-    await row("put it aside").getByRole("button", { name: "Send back…" }).click();
+    await row("rejected by an operator").getByRole("button", { name: "Send back…" }).click();
     await dialog.getByRole("button", { name: "Send it back" }).click();
     await page.getByRole("heading", { name: "Dead letters" }).waitFor({ state: "detached" });
     await page.getByRole("button", { name: "Purge…" }).click();

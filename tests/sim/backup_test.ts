@@ -87,7 +87,7 @@ async function valuesOf(
   const moment = await readRestorePoint(source, listed.name);
   const place = moment.partitions.find((partition) => partition.name === name);
   if (place === undefined) return "none";
-  const state = await readStateBefore(source, { folder, moment });
+  const state = await readStateBefore(source, { folder, restorePoint: moment });
   const segments = new Set(state.partitions.get(name)?.segments);
   for (const { bytes } of moment.commands.filter(({ index }) => index > moment.indexBefore)) {
     state.apply(decodeCommand(bytes), []);
@@ -182,7 +182,7 @@ Deno.test("Backup: no moment is written while an upload fails, and nothing is sk
   await write(2);
   await clock.runFor(5 * EVERY_MS);
   assert.equal(await newest(), upTo(1));
-  assert.match(inspect().backup!.error!, /t could not be uploaded: node \d: .*refused/);
+  assert.match(inspect().backup!.error!, /failed to upload t: node \d: .*refused/);
   bucket.intercept = () => "refused";
   await write(7);
   await clock.runFor(30 * EVERY_MS);
@@ -202,7 +202,7 @@ Deno.test("Backup: with too many segments for a round, their objects come first"
   bucket.intercept = () => "refused";
   await write(41);
   bucket.intercept = ({ name }) => name.includes("/segments/") ? "refused" : undefined;
-  await until(() => inspect().backup!.error === "11 segments wait for their upload");
+  await until(() => inspect().backup!.error === "11 segments are awaiting upload");
   assert.ok(inspect().backup!.pendingBytes > 41 * 60);
   bucket.intercept = () => undefined;
   await backedUp();
@@ -283,12 +283,12 @@ Deno.test("Sweep: a clock of the bucket that jumps a month ahead deletes nothing
     await write(1);
     await backedUp();
   }
-  const before = names("moments/");
+  const before = names("restore-points/");
   bucket.dateErrorMs = 30 * 86_400_000;
   await write(1);
   await clock.runFor(2 * SWEEPS.sweepEveryMs);
-  assert.deepEqual(names("moments/").slice(0, before.length), before);
-  assert.equal(new Set(names("moments/").map((name) => name.split("/")[2])).size, 1);
+  assert.deepEqual(names("restore-points/").slice(0, before.length), before);
+  assert.equal(new Set(names("restore-points/").map((name) => name.split("/")[2])).size, 1);
   finish();
 });
 
@@ -423,7 +423,7 @@ Deno.test("Backup: a message that the bucket lacks replaces no value, and check 
   assert.deepEqual([table().compaction.readBefore, table().segments[0]!.generation], [4, 0]);
   assert.match((await newest())!, /^(partial )?0 1 2 3$/);
   assert.deepEqual(await problems(), [
-    "t: compaction waits: the backup has not uploaded its sealed segments yet",
+    "t: compaction is blocked: the backup has not uploaded its sealed segments yet",
   ]);
   bucket.intercept = () => undefined;
   await until(() => table().compaction.cleanedBefore === 8);
@@ -447,7 +447,7 @@ Deno.test("Backup: $offsets is compacted without the bucket, and no restore poin
   }
   await until(() => cursors().segments[0]!.generation > 0);
   await clock.runFor(15_000);
-  assert.match(`${inspect().backup!.error}`, /cursors could not be uploaded/);
+  assert.match(`${inspect().backup!.error}`, /failed to upload \$\w+/);
   const moments = await listRestorePoints(bucket.copy().store(), bucket.names()[0]!.split("/")[0]!);
   assert.deepEqual(moments.filter(({ isWhole }) => !isWhole), []);
   bucket.intercept = () => undefined;
@@ -460,14 +460,14 @@ Deno.test("Backup: a round that stood still for too long leaves no moment", asyn
   await backedUp();
   let held: string | undefined;
   bucket.intercept = ({ kind, name }) => {
-    if (held !== undefined || kind !== "put" || !name.includes("/moments/")) return;
+    if (held !== undefined || kind !== "put" || !name.includes("/restore-points/")) return;
     held = name;
     return new Promise((resolve) => clock.after(SWEEPS.cycleMsMax, () => resolve(undefined)));
   };
   await write(1);
   await until(() => held !== undefined);
   await backedUp();
-  assert.ok(!names("moments/").includes(held!));
+  assert.ok(!names("restore-points/").includes(held!));
   finish();
 });
 
@@ -494,7 +494,7 @@ Deno.test("Sweep: it rewrites the tail, and deletes a topic only with its last m
   await write(1);
   await clock.runFor(3 * KEEP_MS);
   assert.deepEqual([names("tail/"), names("sweeps/").length], [[], 1]);
-  assert.ok(names("meta/").length <= names("moments/").length);
+  assert.ok(names("meta/").length <= names("restore-points/").length);
   assert.equal(await newest(), `${upTo(7)} 12`);
   cluster.finish();
 });
@@ -529,10 +529,10 @@ Deno.test("Sweep: what has vanished or is archived is uploaded again, or reporte
   await write(14);
   await clock.runFor(2 * SWEEPS.sweepEveryMs);
   for (const harm of [(name: string) => bucket.objects.delete(name), bucket.archive.bind(bucket)]) {
-    for (const part of ["segments/", "tail/", "meta/", "moments/"]) names(part).forEach(harm);
+    for (const part of ["segments/", "tail/", "meta/", "restore-points/"]) names(part).forEach(harm);
     await clock.runFor(2 * SWEEPS.sweepEveryMs);
     for (const [name, { isArchived }] of bucket.objects) {
-      if (isArchived && /\/(moments|days)\//.test(name)) bucket.objects.delete(name);
+      if (isArchived && /\/(restore-points|days)\//.test(name)) bucket.objects.delete(name);
     }
     assert.deepEqual([await newest(), inspect().backup!.missing], [upTo(14), []]);
   }
@@ -555,12 +555,12 @@ Deno.test("Backup: a cluster stops when a name of its own has other bytes", asyn
   bucket.hasCreateOnly = false;
   await write(4);
   await until(() => inspect().backup!.isCopy);
-  assert.match(inspect().backup!.error!, /another cluster with this id .*2-4-0 has other bytes/);
+  assert.match(inspect().backup!.error!, /another cluster with the same id .*2-4-0 differs from/);
   await clock.runFor(2 * EVERY_MS);
-  const before = names("moments/");
+  const before = names("restore-points/");
   await write(1);
   await assert.rejects(backedUp());
-  assert.deepEqual([names("moments/"), bucket.objects.get(second)], [before, other]);
+  assert.deepEqual([names("restore-points/"), bucket.objects.get(second)], [before, other]);
   finish();
 });
 
@@ -574,8 +574,8 @@ Deno.test("Backup: a copy of all machines finds that the bucket is ahead, before
   for (const [name, object] of original.bucket.objects) copy.bucket.objects.set(name, object);
   for (const machine of copy.machines) machine.start();
   await copy.until(() => copy.machines.every(({ node }) => node?.inspect().backup?.isCopy));
-  assert.match(copy.inspect().backup!.error!, /doesn't know the claim/);
-  for (const part of ["moments/", "segments/", "tail/", "meta/"]) {
+  assert.match(copy.inspect().backup!.error!, /found the foreign claim/);
+  for (const part of ["restore-points/", "segments/", "tail/", "meta/"]) {
     assert.deepEqual(copy.names(part), original.names(part));
   }
   original.finish();

@@ -95,7 +95,7 @@ Deno.test("check fails after one failed read of an offloaded segment, until the 
   await wait(10_000);
   assert.match(
     await check(),
-    /^warning node 1: segments can't be read from the bucket.* t, segment 1: /m,
+    /^warning node 1: segments cannot be read from the bucket.* t, segment 1: /m,
   );
   objects.set(name, object);
   await wait(40_000);
@@ -158,7 +158,7 @@ Deno.test("check fails if a node stays without the bucket after a rolling restar
   machine.crash();
   machine.start();
   await cluster.wait(20 * CYCLE_MS);
-  assert.match(await cluster.check(), /^note the nodes have different buckets.* none \(3\)/);
+  assert.match(await cluster.check(), /^note the nodes use different buckets.* none \(3\)/);
   const statuses = await cluster.call((broker) => broker.allStatuses());
   const severityAfter = (ms: number) =>
     backupProblems(statuses.map((node) => ({ ...node, uptimeMs: node.uptimeMs + ms })))[0]!

@@ -12,7 +12,7 @@ export async function committedOffset(
   group: string,
   partition: string,
 ): Promise<number | null> {
-  const position = (await broker.groups.positionsOf(group, [partition])).get(partition);
+  const position = (await broker.groups.fetchOffsets(group, [partition])).get(partition);
   if (position instanceof Error) throw position;
   return position?.offset ?? null;
 }

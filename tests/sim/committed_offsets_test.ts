@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { INTERNAL_OFFSETS_TOPIC } from "../../server/features/groups/offsets/mod.ts";
 import type { ClusterBroker } from "../../server/broker/mod.ts";
-import { NOBODY } from "../../server/features/groups/mod.ts";
+import { NON_MEMBER } from "../../server/features/groups/mod.ts";
 import { Routes } from "../../server/partitions/mod.ts";
 import { sleep } from "../../world/mod.ts";
 import { SeededRandom } from "./world/mod.ts";
@@ -103,9 +103,9 @@ Deno.test("A late move in a deleted topic doesn't replace the cursor of the next
   await administer((broker) => broker.deleteTopic("t"));
   await cluster.fill();
   await commit(kafka, "billing", 50);
-  const late = { partition: { name: "t", topicEpoch }, cursor: "billing", offset: 7, note: null };
+  const late = { partition: { name: "t", topicEpoch }, groupId: "billing", offset: 7, commitMetadata: null };
   const { groups } = machines.find(cluster.isLeader)!.node!.broker as ClusterBroker;
-  await clock.settle(groups.move(null, "billing", [late], ""));
+  await clock.settle(groups.commitAsNonMember(null, "billing", [late], ""));
   assert.equal(await kafka.committed("billing", "t"), 50);
   await compact();
   assert.equal(await (await connectKafka(cluster.bystander().host)).committed("billing", "t"), 50);
@@ -122,8 +122,8 @@ Deno.test("A coordinator that was cut off appends nothing behind the next one's 
   network.partition([old.host], others);
   const { groups } = old.node!.broker as ClusterBroker;
   const partition = old.node!.inspect().metadata.partitions.get("t")!;
-  const move = { partition, cursor: "billing", offset: 7, note: null };
-  const late = groups.move(null, "billing", [move], "").catch(() => {});
+  const move = { partition, groupId: "billing", offset: 7, commitMetadata: null };
+  const late = groups.commitAsNonMember(null, "billing", [move], "").catch(() => {});
   await clock.runFor(2000);
   await commit(other, "billing", 50);
   network.healAll();
@@ -150,7 +150,7 @@ Deno.test("A node that hasn't read cursors for longer than tombstones stay reads
   assert.ok(topic().compaction.tombstones.length > 0);
   await clock.runUntil(() => topic().compaction.tombstones.length === 0, { maxMs: STEP_MS_MAX });
   assert.deepEqual(await committed(asked, "billing", "busy"), [NONE, 1]);
-  assert.deepEqual([...(idle.node!.broker as ClusterBroker).cursors.table.names.keys()], ["busy"]);
+  assert.deepEqual([...(idle.node!.broker as ClusterBroker).committedOffsets.table.names.keys()], ["busy"]);
   finish();
 });
 
@@ -160,18 +160,18 @@ Deno.test("A node that reads cursors while they are compacted reads the later mo
   await commit(kafka, "billing", 1);
   // The node knows where the topic of cursors ends, and then it waits for long.
   const { node, nodeId } = bystander();
-  const { cursors } = node!.broker as ClusterBroker;
+  const { committedOffsets } = node!.broker as ClusterBroker;
   const { promise: isCompacted, resolve } = Promise.withResolvers<void>();
   const { mustFindPartition } = Routes.prototype;
   Routes.prototype.mustFindPartition = async function (...all) {
-    if (this.nodeId === nodeId && cursors.table.end > 0) {
+    if (this.nodeId === nodeId && committedOffsets.table.end > 0) {
       Routes.prototype.mustFindPartition = mustFindPartition;
       await isCompacted;
     }
     return await mustFindPartition.apply(this, all);
   };
-  const positions = cursors.positionsOf("billing", ["t"]);
-  await clock.runUntil(() => cursors.table.end > 0, { maxMs: STEP_MS_MAX });
+  const positions = committedOffsets.fetchOffsets("billing", ["t"]);
+  await clock.runUntil(() => committedOffsets.table.end > 0, { maxMs: STEP_MS_MAX });
   await seal();
   await commit(kafka, "billing", 2);
   await seal();
@@ -338,7 +338,7 @@ Deno.test("Compressed commits of a group with a long name survive compaction and
       leaderEpoch: -1,
       metadata: "",
     }));
-    const errors = await administer(({ groups }) => groups.commit(group, NOBODY, offsets));
+    const errors = await administer(({ groups }) => groups.commit(group, NON_MEMBER, offsets));
     assert.deepEqual(errors, names.map(() => null));
   };
   await administer(({ groups }) => groups.coordinator());
@@ -350,7 +350,7 @@ Deno.test("Compressed commits of a group with a long name survive compaction and
   const leader = machines.find(({ nodeId }) => nodeId === topic().segments.at(-1)!.leader)!;
   leader.kill();
   const { host } = machines.find((machine) => machine !== leader)!;
-  const positions = await administer(({ groups }) => groups.positionsOf(group, partitions), host);
+  const positions = await administer(({ groups }) => groups.fetchOffsets(group, partitions), host);
   assert.deepEqual([...positions.values()].map((each) => "offset" in each && each.offset), [
     1,
     1,

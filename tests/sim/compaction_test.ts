@@ -72,7 +72,7 @@ Deno.test("Compaction waits while most disks have little room, and says so", asy
     for (const machine of withRoom) machine.freeBytes = Infinity;
     await clock.runFor(20_000);
     assert.equal(await read(), "a=1 a=2 a=3 a=4 b=1");
-    assert.match(await problems(), /^t: compaction waits: .*disk of node \d has \d+ bytes free/);
+    assert.match(await problems(), /^t: compaction is blocked: .*disk of node \d has \d+ bytes free/);
   }
   for (const machine of machines) machine.freeBytes = Infinity;
   await clock.runFor(20_000);
@@ -222,7 +222,7 @@ Deno.test("HTTP passes a long gap in a few reads, in both directions", async () 
         isBackward,
         filter: null,
         turns: clock.turns,
-        unpacking: new DecompressionBudget(clock),
+        decompression: new DecompressionBudget(clock),
       });
       const found: number[] = [];
       for (let read; (read = await reader.next()) !== null;) found.push(read.offset);
@@ -300,7 +300,7 @@ Deno.test("A table whose keys don't fit into memory is refused, and so is a topi
     await administer((broker) => broker.openAppends().append(topic, keyedBatch(rows)));
     return () => administer((broker) => broker.tables.newest(topic, key));
   };
-  await assert.rejects(await fill("log", 1, {}), /log is no table/);
+  await assert.rejects(await fill("log", 1, {}), /needs a compacted topic.* on log/);
   await assert.rejects(await fill("large", 1000), /keys of large take more than/);
   // Only one of them fits at a time.
   const [a, b] = [await fill("a", 100), await fill("b", 100)];

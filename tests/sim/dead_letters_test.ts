@@ -58,7 +58,7 @@ Deno.test("Dead letters wait while the user who chose their topic may not read t
   const { call, choose, configure, finish, grant, outcome, rejectOne, revoke } = await setUp(
     "topic",
   );
-  const refused = /^0 .*eve has chosen topic dlq.mine .* may not read t/;
+  const refused = /^0 .*eve configured dead-letter topic dlq.mine, .* not authorized to read t/;
   await grant("write", "dlq.mine");
   await choose("eve", DEAD_LETTER_TOPIC_SETTING, "dlq.mine");
   await configure("share.delivery.count.limit", "2");
@@ -67,14 +67,14 @@ Deno.test("Dead letters wait while the user who chose their topic may not read t
   await revoke("write", "dlq.mine");
   assert.match(await outcome(), refused);
   await grant("read", "t");
-  assert.match(await outcome(), /^0 .*may not write to dlq.mine/);
+  assert.match(await outcome(), /^0 .*not authorized to write to dlq.mine/);
   assert.equal(await call((broker) => broker.describeTopic("dlq.mine")), null);
   await grant("write", "dlq.mine");
   assert.equal(await outcome(), "1 null");
 
   await call(({ users }) => users.remove("eve"));
   await rejectOne();
-  assert.match(await outcome(), /^1 .*eve has chosen/);
+  assert.match(await outcome(), /^1 .*eve configured/);
   await choose(null, DEAD_LETTER_TOPIC_SETTING, "dlq.mine");
   assert.equal(await outcome(), "2 null");
   finish();
@@ -82,7 +82,7 @@ Deno.test("Dead letters wait while the user who chose their topic may not read t
 
 Deno.test("Dead letters wait if copies were switched on by a user who may not read them", async () => {
   const { call, choose, finish, outcome, rejectOne } = await setUp("copy");
-  const refused = /^0 .*eve has chosen copies/;
+  const refused = /^0 .*eve configured message copies/;
   await choose(null, DEAD_LETTER_COPY_SETTING, "false");
   await choose("eve", DEAD_LETTER_COPY_SETTING, "true");
   await rejectOne();
@@ -194,7 +194,7 @@ Deno.test("Dead letters count toward the quota of the user who rejects, and dela
   await wait(3000);
   const { deadLetters, problem } = await report();
   assert.equal(deadLetters, 2);
-  assert.match(problem!, /wait for the quota of eve/);
+  assert.match(problem!, /throttled by the quota of user eve/);
   await reject("admin", 6, 7);
   await wait(2000);
   assert.equal((await report()).deadLetters, 3);

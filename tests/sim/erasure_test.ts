@@ -197,7 +197,7 @@ test("A sweep reports a tail object that it can't read, and erases the others", 
   await site.poll("the values are erased", () => site.search(MARK).length === 0);
   const { advice, error } = (await site.awaitSweepJob({ isFailing: true }))!;
   assert.ok(error.includes(name), error);
-  assert.match(advice, /delete it in the store/);
+  assert.match(advice, /delete it from the bucket/);
   site.bucket.objects.delete(name);
   await site.awaitSweepJob({ isFailing: false });
 });

@@ -90,7 +90,7 @@ Deno.test("Any node reports groups, and moves and deletes those without members"
     );
   const remove = () => administer((broker) => broker.deleteGroup(groupId), "n3");
   for (const request of [reset("end", { isDryRun: true }), remove()]) {
-    await assert.rejects(request, /billing of Ünal has a member.*: stop .* at /);
+    await assert.rejects(request, /billing of Ünal is not empty \(1 member\): stop .* at /);
   }
   await clock.settle(consumer.ask("LeaveGroup", 2, member));
   const first = { topic: "t", partition: 0, from: null, to: 0 };
@@ -102,11 +102,11 @@ Deno.test("Any node reports groups, and moves and deletes those without members"
   assert.deepEqual(await reset({ offset: 7 }, { partition }), [moved]);
   assert.equal((await groupsOf(groupId))[0]!.lag, 3);
   await assert.rejects(reset({ offset: 7 }), /partition needed/);
-  await assert.rejects(reset({ offset: 11 }, { partition }), /the offsets 0 to 10, not 11/);
+  await assert.rejects(reset({ offset: 11 }, { partition }), /offset 11 is out of range .* 0 to 10/);
   assert.equal((await reset({ time: 0 }, { partition }))[0]!.to, 0);
   assert.equal((await reset({ time: 99999999999999 }, { partition }))[0]!.to, 10);
   await remove();
-  await assert.rejects(remove(), /there is no group billing/);
+  await assert.rejects(remove(), /group billing.* not found/);
   assert.deepEqual((await groupsOf()).map(({ group }) => group), ["old.cursor"]);
   finish();
 });

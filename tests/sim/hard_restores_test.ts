@@ -32,7 +32,7 @@ import { QUEUE, setUp, shareMember } from "./queues/directed.ts";
 import { bloat, LONG_HOLDER } from "./queues/storage.ts";
 import type { Shape } from "./shape.ts";
 import { SeededRandom } from "./world/mod.ts";
-import { NOBODY } from "../../server/features/groups/mod.ts";
+import { NON_MEMBER } from "../../server/features/groups/mod.ts";
 import { committedOffset } from "./committed_offset.ts";
 
 const EVERY_MS = 200;
@@ -135,7 +135,7 @@ Deno.test("After a power cut at any step of a restore, a node serves everything 
     `it keeps segments: ${reads}`,
   );
   first.kill();
-  await assert.rejects(clock.settle(write(first.drive.mount())), /has the data of node 1/);
+  await assert.rejects(clock.settle(write(first.drive.mount())), /contains the data of node 1/);
   finish();
 });
 
@@ -562,7 +562,7 @@ Deno.test("A moment that lacks a partition is restored only on request, and no c
     call(async ({ groups }) => {
       await groups.coordinator();
       const commits = [{ partition: name, offset, leaderEpoch: -1, metadata: "" }];
-      assert.deepEqual(await groups.commit("billing", NOBODY, commits), [null]);
+      assert.deepEqual(await groups.commit("billing", NON_MEMBER, commits), [null]);
     });
   await ask(`PUT ${name} saved`);
   await commit(1);
@@ -575,7 +575,7 @@ Deno.test("A moment that lacks a partition is restored only on request, and no c
   await wait(15_000);
   loseAll();
   const refusal = await clock.settle(plan()).then(() => "", ({ message }) => message);
-  const [, newest, whole] = /the newest, --at (\S+), or the last whole one, --at (\S+)/.exec(
+  const [, newest, whole] = /the latest, --at (\S+), or the last complete one, --at (\S+)/.exec(
     refusal,
   )!;
   assert.ok(newest! > whole!);
@@ -640,7 +640,7 @@ Deno.test("A topic that was deleted and created again is restored only with a ti
   await put(1);
   await nextRestorePoint();
   const refusal = await clock.settle(plan({ topic: "t" })).then(() => "", ({ message }) => message);
-  const times = /t was deleted.* has it is --at (\S+), and the new one is --at (\S+)/.exec(
+  const times = /t was deleted.* with it is --at (\S+), and the new topic is in --at (\S+)/.exec(
     refusal,
   )!;
   const endAt = async (time: string) =>

@@ -71,7 +71,7 @@ Deno.test("A restore refuses a restore point with impossible names or numbers, a
   await put(6);
   await nextRestorePoint();
   stop();
-  const name = named("/moments/").at(-1)!,
+  const name = named("/restore-points/").at(-1)!,
     genuine = await clock.settle(readRestorePoint(source, name));
   const ending = (change: object) => ({
     partitions: genuine.partitions.map((each) =>
@@ -86,12 +86,12 @@ Deno.test("A restore refuses a restore point with impossible names or numbers, a
     [{ tails: ["tail/minutes/\0\n"] }, /invalid object name/],
     [{ tails: Array(1_000_001).fill("") }, /1000001 items/],
     [{ timeMs: 2 ** 53 - 1 }, /invalid time/],
-    [{ timeMs: genuine.timeMs - 1 }, /has the content of/],
+    [{ timeMs: genuine.timeMs - 1 }, /is the restore point of/],
     [{ snapshotIndex: 999_999 }, /meta\/0+999999 doesn't exist/],
-    [ending({ segment: 2 ** 40 }), /invalid end of the partition: "t"/],
+    [ending({ segment: 2 ** 40 }), /invalid end offset for the partition: "t"/],
     [ending({ segment: 99 }), /t ends in segment 99/],
-    [ending({ position: 2 ** 60 }), /above 2\^53/],
-    [ending({ offset: 1 }), /has 2 offsets, and its metadata says 1/],
+    [ending({ position: 2 ** 60 }), /exceeds 2\^53/],
+    [ending({ offset: 1 }), /has 2 offsets, expected 1/],
   ];
   for (const [change, message] of cases) {
     replace(name, encodeRestorePoint({ ...genuine, ...change }));
@@ -126,7 +126,7 @@ Deno.test("Random changes with valid checksums end a restore with a clear error,
   cluster.stop();
   // A restore is a process of its own, so its failed assertions are no failures of the cluster.
   finish();
-  const moment = named("/moments/").at(-1)!, folder = moment.split("/")[0]!;
+  const moment = named("/restore-points/").at(-1)!, folder = moment.split("/")[0]!;
   const random = new SeededRandom("changes"), outcomes = new Set<string>();
   for (let round = 0; round < ROUNDS; round++) {
     const tails = named("/tail/");
@@ -142,7 +142,7 @@ Deno.test("Random changes with valid checksums end a restore with a clear error,
     // As a node's sweep reads it. There a failed assertion stops the node, also if it is caught.
     const broken: Error[] = [], unsubscribe = onBrokenInvariant((error) => broken.push(error));
     const read = readRestorePoint(source, moment).then((moment) =>
-      readStateBefore(source, { folder, moment })
+      readStateBefore(source, { folder, restorePoint: moment })
     );
     await clock.settle(read).catch((error) => {
       if (!(error instanceof MalformedError) && !isObjectStoreError(error, "missing")) {
@@ -171,7 +171,7 @@ Deno.test("The newest complete restore point is offered for one that lacks an ob
   const steps: { added: string[]; beforeMs: number }[] = [];
   await nextRestorePoint();
   for (let count = 0; count < 11; count++) {
-    const before = bucket.names(), beforeMs = (await open()).moments.at(-1)!.timeMs;
+    const before = bucket.names(), beforeMs = (await open()).restorePoints.at(-1)!.timeMs;
     await put(1);
     await nextRestorePoint();
     steps.push({ added: bucket.names().filter((name) => !before.includes(name)), beforeMs });
@@ -179,7 +179,7 @@ Deno.test("The newest complete restore point is offered for one that lacks an ob
   stop();
   const objects = new Map(bucket.objects),
     backup = await open(),
-    { timeMs } = backup.moments.at(-1)!;
+    { timeMs } = backup.restorePoints.at(-1)!;
   const offer = (lostObjects = new Set<string>()) =>
     clock.settle(lastCompleteBefore(backup, { timeMs, lostObjects }));
   assert.equal(await offer(), null);

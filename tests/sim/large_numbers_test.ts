@@ -29,7 +29,7 @@ Deno.test("A partition at the end of its segment numbers refuses messages, and c
       .map(({ severity, text }) => `${severity}: ${text}`);
   assert.equal(await ask("REGISTER t"), "OK");
   assert.deepEqual(await problems(), [
-    "warning: the cluster is at 100 % of the limit on segment numbers of one partition, topic t",
+    "warning: the cluster is at 100 % of the limit on segment numbers per partition, topic t",
   ]);
   for (let at = 0; at < ENTRIES_PER_SEGMENT; at++) assert.equal(await ask(`PUT t ${at}`), "OK");
   const refusal = /t has used its 2000000000 segment numbers, and is read-only/;
@@ -39,7 +39,7 @@ Deno.test("A partition at the end of its segment numbers refuses messages, and c
     await assert.rejects(administer((b) => b.openAppends().append("t", batch), host), refusal);
   }
   assert.deepEqual(await problems(), [
-    "error: the cluster is at 100 % of the limit on segment numbers of one partition, topic t",
+    "error: the cluster is at 100 % of the limit on segment numbers per partition, topic t",
   ]);
   for (let at = 0; at < ENTRIES_PER_SEGMENT; at++) assert.equal(await ask("GET t"), `OK ${at}`);
   finish();
@@ -70,7 +70,7 @@ Deno.test("An import splits a large gap into segments, and refuses offsets that 
   assert.deepEqual(segments.map(({ count }) => count), [...Array(4).fill(2 ** 31), 93, null]);
   assert.deepEqual(await readAll(cluster, "n1"), offsets.map((at) => `${at} old-${at}=imported`));
   const refusals = [
-    [[0, 2 ** 50], /at most 25000 segments of at most 2147483648 offsets/],
+    [[0, 2 ** 50], /limit of 25000 segments of up to 2147483648 offsets/],
     [[2 ** 53 - 1], /end above the limit of 4503599627370496/],
   ] as const;
   for (const [offsets, message] of refusals) {

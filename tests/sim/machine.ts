@@ -363,7 +363,7 @@ export class Machine {
     const isBug = message === REQUEST_BUG_MESSAGE || /Invariant broken/.test(text);
     if (isBug) return this.#in.onFailure(`${this.host}: ${text}`);
     if (this.isDiskFaulty || this.isCorrupt) return;
-    if (/stopped by an error|storage failed|is corrupt/.test(message)) {
+    if (/stopped after a fatal error|storage failed|is corrupt/.test(message)) {
       this.#in.onFailure(`${this.host}: ${text}`);
     }
   }

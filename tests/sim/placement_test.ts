@@ -59,7 +59,7 @@ Deno.test("Replicas and voters leave a shared machine when another one appears, 
   machines[3]!.start();
   await until(() => metadata.nodes.get(4)!.machine === "o");
   const { problems, machine: count } = await look();
-  assert.match(problems.join(), new RegExp(`${count} segments are on too few machines: t`));
+  assert.match(problems.join(), new RegExp(`${count} segments are spread over too few hosts: t`));
 
   await until(() => machines[0]!.node!.inspect().voters.length === 3);
   await until(() => open().every(({ replicas }) => replicas.includes(3) && replicas.includes(4)));

@@ -33,16 +33,16 @@ function restorableBug(rule: string, filter: string, ...edits: Edit[]): PlantedB
 export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
   bucketVotes: bug("rule 1: the bucket never votes", "Rule 1:", {
     file: "server/services.ts",
-    from: "    this.#failover = new Failover({",
+    from: "    const failover = this.#failover = new Failover({",
     to: `const { fence } = link;
       link.fence = (node, target) => fence(node, target).catch(async () => {
-        const newest = (await bucket.listRestorePoints(objects.store, clusterId)).at(-1);
-        const { partitions } = await bucket.readRestorePoint(objects, newest.name);
+        const newest = (await bucketCode.listRestorePoints(bucket.objects.store, base.clusterId)).at(-1);
+        const { partitions } = await bucketCode.readRestorePoint(bucket.objects, newest.name);
         const { bytes, second } = partitions.find(({ name }) => name === target.partition);
         const end = { length: second.position, entries: second.offset, bytes, extraBytes: 0 };
         return { ...end, isCertain: true, cursor: null, listsFrom: null, transactions: null };
       });
-      this.#failover = new Failover({`,
+      const failover = this.#failover = new Failover({`,
   }),
   uncommittedUploaded: bug("rule 2: only committed records go there", "Rule 2:", {
     file: "server/features/backup/backup_calls.ts",
@@ -69,7 +69,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   timeoutCountsAsDone: bug("rule 6: after a timeout the object is compared", "that is cut", {
     file: UPLOADER,
-    from: "found = mayBeThere ? await this.#look(name, options) : null;",
+    from: "found = mayBeThere ? await this.#findExisting(name, options) : null;",
     to: "found = mayBeThere ? own : null;",
   }),
   otherBytesAccepted: bug("rule 6: … and after a 412", "Rule 6:", {
@@ -128,7 +128,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
       from: "(error.status === 403 && !isListed)",
       to: "error.status === 403",
     }),
-    test: { file: "world/real/s3/features_test.ts", filter: "only if a list lacks it" },
+    test: { file: "world/real/s3/features_test.ts", filter: "only if a listing lacks it" },
   },
   encryptionGuessed: {
     ...bug("S3: a detected encryption is the bucket's default", "", {
@@ -284,17 +284,17 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   cursorsAskedLast: bug("M1: the topic of cursors answers before the messages", "M1 and M3", {
     file: SURVEY,
-    from: `    await this.#ask(others, "second", LATER_STEP_MS);`,
-    to: `await this.#ask(others, "second", LATER_STEP_MS);
+    from: `    await this.#runPass(others, "second", LATER_STEP_MS);`,
+    to: `await this.#runPass(others, "second", LATER_STEP_MS);
       await this.#confirm();
       if (cursors === undefined) return;
-      await this.#ask([cursors], "second", LATER_STEP_MS);
+      await this.#runPass([cursors], "second", LATER_STEP_MS);
       cursors.first = cursors.second;`,
   }),
   queuesBySecondPass: bug("M1: … and so do queues", "M1: a queue", {
     file: PLAN,
-    from: "const { first, firstSegment, second } = answered",
-    to: "const { second: first, firstSegment, second } = answered",
+    from: "const { first, firstSegment, second } = surveyed",
+    to: "const { second: first, firstSegment, second } = surveyed",
   }),
   deposedLeaderAsked: bug("M2: metadata is confirmed before each step", "M2:", {
     file: SURVEY,
@@ -341,13 +341,13 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   neededTailSwept: bug("M6: … and their tails stay while a moment needs them", "Rule 7", {
     file: SWEEP,
-    from: "if (await this.#lengthOf(piece) < Math.min(piece.to, sealedLength ?? Infinity)) return;",
+    from: "if (await this.#lengthOf(chunk) < Math.min(chunk.to, sealedLength ?? Infinity)) return;",
     to: "",
   }),
   timeOfPlanner: bug("M7: times are the bucket's", "M7:", {
     file: PLANNER,
-    from: "const toldMs = await this.#bucketMs();",
-    to: "const toldMs = Math.floor(clock.wallMs());",
+    from: "const reportedMs = await this.#bucketMs();",
+    to: "const reportedMs = Math.floor(clock.wallMs());",
   }),
   timeOfFailedRestorePoint: bug("M7: … and each moment's is a later one", "After a failed moment", {
     file: PLANNER,
@@ -361,14 +361,14 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   groupsAgeInBucket: bug("M8: … also those of groups", "M8:", {
     file: COORDINATOR,
-    from: "{ ...note, committedMs: wallMs }",
-    to: "note",
+    from: "{ ...commitMetadata, committedMs: wallMs }",
+    to: "commitMetadata",
   }),
   producerIdKept: bug("M9: transactional ids get new producer ids", "Rule 8", {
     file: "server/features/transactions/transactional_id.ts",
     from:
-      "    saved.producer = { producerId: moment.newProducerId(), epoch: 0 };\n    saved.previous = null;\n    this.#touch(moment);",
-    to: "    saved.previous = null;\n    this.#touch(moment);",
+      "    saved.producer = { producerId: now.newProducerId(), epoch: 0 };\n    saved.previous = null;\n    this.#touch(now);",
+    to: "    saved.previous = null;\n    this.#touch(now);",
   }),
   gapRefused: bug("M9: … and a known producer may leave a gap", "Rule 8", {
     file: CLOSING,

@@ -71,7 +71,7 @@ export const PLANTED_CLIENT_STATE_BUGS: Readonly<Record<string, PlantedBug>> = {
   commitSkippedBehindFlight: tested(
     "an unchanged commit is written behind a commit in flight",
     [COMMIT_TEST, "behind one that is in flight"],
-    { file: WRITER, from: "!this.#unread.some(isMoved)", to: "true" },
+    { file: WRITER, from: "!this.#unapplied.some(isUpdated)", to: "true" },
   ),
   commitSkippedBehindPending: tested(
     "an unchanged commit replaces a pending offset",

@@ -31,7 +31,7 @@ const cursors = (filter: string) => ({ file: "tests/sim/committed_offsets_test.t
 export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
   undecidedReplaces: rare("only decided messages replace others", {
     file: "server/features/compaction/plan_test.ts",
-    filter: "ends before what is undecided",
+    filter: "excludes unstable and recent",
   }, {
     file: PLAN,
     from: "Math.min(lastStableOffset, openSegmentOf(partition).baseOffset)",
@@ -127,8 +127,8 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     { file: CURSOR_ENTRY, from: ".u32(partition.topicEpoch)", to: ".u32(0)" },
     {
       file: CURSOR_ENTRY,
-      from: "{ note, offset, storedAt }: Move",
-      to: "{ note, offset, partition, storedAt }: Move",
+      from: "{ commitMetadata, offset, storedAt }: OffsetCommit",
+      to: "{ commitMetadata, offset, partition, storedAt }: OffsetCommit",
     },
     {
       file: CURSOR_ENTRY,
@@ -176,7 +176,7 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
   ),
   lastStableRecordCleaned: rare(
     "C8: the segment that ends before an open transaction isn't compacted",
-    { file: "server/features/compaction/plan_test.ts", filter: "ends before what is undecided" },
+    { file: "server/features/compaction/plan_test.ts", filter: "excludes unstable and recent" },
     {
       file: PLAN,
       from: "lastStableOffset < highWatermark ? lastOffset : lastStableOffset",
@@ -192,7 +192,7 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   producerKept: rare("batches of a compacted log have no producer and no transaction", {
     file: "server/features/compaction/cleaner_test.ts",
-    filter: "in plain batches",
+    filter: "in non-transactional batches",
   }, {
     file: "server/records/filtered_batch.ts",
     from: "  makePlain(batch);\n",
@@ -200,7 +200,7 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   batchEndsWithGap: bug("a batch of a compacted log ends with a message", {
     file: "server/records/filtered_batch.ts",
-    from: "end = kept.at(-NOTED)! + 1;",
+    from: "end = kept.at(-FIELDS_PER_RECORD)! + 1;",
     to: "end = header.lastOffsetDelta + 1;",
   }),
   joinedSegmentTrimmed: rare(

@@ -66,7 +66,7 @@ export const PLANTED_ERASURE_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "  if (!listed.some((object) => object.name === copy)) return false;\n",
     to: "",
   }),
-  copyNotReadBack: tailBug("E6: an original stays until its copy is read back", "is damaged", {
+  copyNotReadBack: tailBug("E6: an original stays until its copy is read back", "is corrupt", {
     file: TAIL_ERASURE,
     from: "  for (const run of runsOf(copied)) await readBlocks(parts, copy, run);\n",
     to: "",

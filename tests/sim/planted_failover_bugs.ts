@@ -93,7 +93,7 @@ export const PLANTED_FAILOVER_BUGS: Readonly<Record<string, PlantedBug>> = {
     file: DETECTOR,
     from: 'if (silence.probe?.state === "asked") return PROBE_POLL_MS;',
     to: "",
-  }, { file: DETECTOR, from: "      this.look(node);\n", to: "" }),
+  }, { file: DETECTOR, from: "      this.msUntilDown(node);\n", to: "" }),
   stillNodeGetsSegments: foundIn("noNewSegment", "who stands still gets no new segment", {
     file: "server/cluster/placement/liveness.ts",
     from: "peers.hadContact(node.id, config.failoverMs)",

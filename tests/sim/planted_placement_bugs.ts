@@ -31,7 +31,7 @@ export const PLANTED_PLACEMENT_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   sealedForNoGain: bug("Z3: a misplaced segment is sealed only for a better one", [
     "server/cluster/repair/housekeeping_test.ts",
-    "would be as misplaced",
+    "would be equally misplaced",
   ], {
     file: "server/cluster/repair/housekeeping.ts",
     from: " && topology.isBetter(placer.placeNext(partition).replicas, replicas)",
@@ -39,6 +39,6 @@ export const PLANTED_PLACEMENT_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   demotedDuringOutage: bug("Z4: no voter is demoted while another one is down", [
     "server/cluster/membership/membership_test.ts",
-    "while another voter is down",
+    "unless another voter is down",
   ], { file: "server/cluster/membership/membership.ts", from: " && this.#isLive(id)", to: "" }),
 };

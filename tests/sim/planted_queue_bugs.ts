@@ -53,7 +53,7 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
     file: QUEUE,
     from: "    if (settings.hasDeadLetters) {",
     to:
-      "    for (const run of dying) state.bury(run.first, run, null);\n    if (settings.hasDeadLetters) {",
+      "    for (const run of dying) state.archive(run.first, run, null);\n    if (settings.hasDeadLetters) {",
   }),
   deadLetterWithoutDate: bug("Q6: a message that dies again gets another letter", {
     file: "server/features/queues/dead_letters.ts",
@@ -62,8 +62,8 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   delayNotStored: bug("Q14: the dates of delays outlive the leader", {
     file: "server/features/queues/queue_record.ts",
-    from: "DYING : dateMs > 0 ? DELAYED : DUE;",
-    to: "DYING : DUE;",
+    from: "ARCHIVING : dateMs > 0 ? DELAYED : DUE;",
+    to: "ARCHIVING : DUE;",
   }),
   delayedSkipped: bug("Q2: a queue passes a message only as that enters its runs", {
     file: STATE,
@@ -147,15 +147,15 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
     name: "reply is lost between",
     of: ATTEMPTS_TEST,
     file: "server/features/queues/forwarded_takes.ts",
-    from: "if (reply === null) this.#cancel(node, takeId);",
+    from: "if (response === null) this.#cancel(node, takeId);",
     to: "",
   }),
   closeCostsAttempt: tested("Q19: an orderly close costs no attempt", {
     name: "closes in order costs",
     of: ATTEMPTS_TEST,
     file: "server/protocols/kafka/apis/share_fetch.ts",
-    from: "{ isOrderly: true }",
-    to: "{ isOrderly: false }",
+    from: "{ isGraceful: true }",
+    to: "{ isGraceful: false }",
   }),
   closesAreUnbounded: tested("Q19: only the first closes are free", {
     name: "close in order dies",
@@ -256,7 +256,7 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
     name: "names a compacted list",
     of: STORAGE_TEST,
     file: PARTITION,
-    from: "this.#rewindIfListIsGone(state);",
+    from: "this.#rewindIfListIsMissing(state);",
     to: "void state;",
   }),
   changesWithoutBase: tested("QS1: changes follow only the record from which they differ", {
@@ -395,23 +395,23 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
   dueDateRemembersStep: tested("O7: due dates follow the present clocks", {
     name: "slow is corrected",
     of: STEERING_TEST,
-    file: "server/services.ts",
+    file: "server/features/queues/feature.ts",
     from: "() => clock.currentWallTimes();",
     to: "() => ({ earliestMs: clock.earliestWallMs(), latestMs: clock.wallMs() });",
   }),
   leasesNotHandedOver: tested("Q17: a planned change of the leader keeps the leases", {
     name: "A lease goes on",
     file: PARTITION,
-    from: "(state) => state.keepLeases()",
+    from: "(state) => state.persistLeases()",
     to: "() => false",
   }),
   revokeOpensDeadLetters: tested("revoking a right never lets dead letters pass", {
     name: "may not read their source",
     of: "tests/sim/dead_letters_test.ts",
     file: "server/features/queues/dead_letter_authorization.ts",
-    from: "    const rights = grantedAclsOf(user);\n",
+    from: "    const acls = grantedAclsOf(user);\n",
     to:
-      '    const rights = grantedAclsOf(user);\n    if (!rights.may("write", "topic", topic)) continue;\n',
+      '    const acls = grantedAclsOf(user);\n    if (!acls.may("write", "topic", topic)) continue;\n',
   }),
   resetIsNoChoice: tested("whoever resets another user's setting of dead letters has chosen it", {
     name: "switched on",

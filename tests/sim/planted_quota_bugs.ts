@@ -21,7 +21,7 @@ function bug(rule: string, [file, filter]: [string, string], edit: Edit): Plante
 export const PLANTED_QUOTA_BUGS: Readonly<Record<string, PlantedBug>> = {
   offsetsNotCharged: bug("L1: stored bytes are charged", [SIMULATION, "ever new groups"], {
     file: "server/features/groups/offsets/offset_writer.ts",
-    from: 'storageQuotas.charge(this.payer, "state", bytes);',
+    from: 'storageQuotas.charge(this.quotaOwner, "state", bytes);',
     to: "",
   }),
   chargesStayLocal: bug("L1: … at all nodes", [SIMULATION, "don't coordinate"], {

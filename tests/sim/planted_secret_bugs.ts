@@ -29,7 +29,7 @@ export const PLANTED_SECRET_BUGS: Readonly<Record<string, PlantedBug>> = {
   ], {
     file: "server/cluster/membership/admission.ts",
     from: " || !hello.isOutdated) return admission;",
-    to: " || !hello.isOutdated || hello.isProved) return admission;",
+    to: " || !hello.isOutdated || hello.isAuthenticated) return admission;",
   }),
   oldConnectionStays: bug("a connection proves the new secret, or is closed", [
     ROTATION_TEST,

@@ -12,7 +12,7 @@ const TABLE = "server/replication/segment/producer_table.ts";
 const COORDINATOR = "server/features/transactions/transaction_coordinator.ts";
 const ASK_PENDING =
   "const pending = new Set(requireStable ? await broker.transactionCalls.pendingOf(groupId) : []);";
-const READ_OFFSETS = "const found = await broker.groups.positionsOf(groupId, names ?? null);";
+const READ_OFFSETS = "const found = await broker.groups.fetchOffsets(groupId, names ?? null);";
 
 /** A bug that the scenario `transactions` finds. */
 function simulated(rule: string, edit: Edit): PlantedBug {
@@ -73,7 +73,7 @@ export const PLANTED_TRANSACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     file: COORDINATOR,
     from: "      term.writing.set(name, id);\n",
     to:
-      "      term.writing.set(name, id);\n      if (id.isEnding) answers.forEach((answer) => answer());\n",
+      "      term.writing.set(name, id);\n      if (id.isEnding) responses.forEach((respond) => respond());\n",
   }),
   unknownOutcomeForgotten: tested("T2: after an unknown outcome the coordinator says nothing", {
     name: "unknown outcome",
@@ -123,10 +123,10 @@ export const PLANTED_TRANSACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
   offsetsInSecondAppend: tested("T8: a decision and its offsets are one append", {
     name: "has an offset pending",
     file: COORDINATOR,
-    from: "append.commit({ partition: { name: partition, topicEpoch }, cursor, ...pending });",
-    to: `answers.push(() => {
+    from: "append.commitPending({ partition: { name: partition, topicEpoch }, groupId, ...pending });",
+    to: `responses.push(() => {
         const later = this.#writer.begin(PREPAID);
-        later.commit({ partition: { name: partition, topicEpoch }, cursor, ...pending });
+        later.commitPending({ partition: { name: partition, topicEpoch }, groupId, ...pending });
         void this.#writer.append(later);
       });`,
   }),

@@ -38,7 +38,7 @@ export const PLANTED_TRUST_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   folderLinkFollowed: bug("U2: no path leads out of a directory", [
     DIRECTORY_TEST,
-    "link to a folder",
+    "link to a directory",
   ], {
     file: PINNED_PATH,
     from: "constants.O_DIRECTORY | constants.O_NOFOLLOW",
@@ -59,7 +59,7 @@ export const PLANTED_TRUST_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   foreignFileTidied: bug("U2: … and only our own files are tidied", [
     DIRECTORY_TEST,
-    "no other file",
+    "only temporary files",
   ], {
     file: "world/real/directory_store.ts",
     from: "if (!UNFINISHED_NAME.test(name)) continue;",
@@ -107,7 +107,7 @@ export const PLANTED_TRUST_BUGS: Readonly<Record<string, PlantedBug>> = {
     "impossible names",
   ], {
     file: "server/features/backup/restore_point.ts",
-    from: "  mustBeValidRestorePoint(moment);",
+    from: "  mustBeValidRestorePoint(restorePoint);",
     to: "",
   }),
   snapshotBreaksInvariant: bug("U4: … and no snapshot stops a node", [
@@ -123,7 +123,7 @@ export const PLANTED_TRUST_BUGS: Readonly<Record<string, PlantedBug>> = {
     "fences transactional",
   ], {
     file: "server/features/transactions/transactional_id.ts",
-    from: "!moment.isOwnProducerId(known.producerId)",
+    from: "!now.isOwnProducerId(known.producerId)",
     to: "false",
   }),
   importTakesDefaults: bug("M10: a restored topic takes no defaults", [

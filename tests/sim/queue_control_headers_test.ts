@@ -5,7 +5,7 @@
  */
 
 import assert from "node:assert/strict";
-import { DELIVER_AFTER, ONLY_FOR } from "../../server/features/queues/mod.ts";
+import { DELIVER_AFTER, TARGET_QUEUE_HEADER } from "../../server/features/queues/mod.ts";
 import { sendHttp } from "./http_client.ts";
 import { QUEUE, setUp } from "./queues/directed.ts";
 
@@ -38,7 +38,7 @@ Deno.test("A produced job with an invalid deliver-after is a dead letter, and ca
   await wait(3000);
   const { deadLetters, problem } = await report();
   assert.equal(deadLetters, 1);
-  assert.match(problem!, /job 0\/0 is a dead letter, because its header deliver-after="tomorrow"/);
+  assert.match(problem!, /message 0\/0 was dead-lettered because its header deliver-after="tomorrow"/);
   await call(({ queues }) => queues.redriveMessages(QUEUE));
   assert.deepEqual(await take("a"), [0]);
   finish();
@@ -54,7 +54,7 @@ Deno.test("A queue without dead letters holds a job with an invalid deliver-afte
   leader().kill();
   await wait(3000);
   assert.deepEqual(await take("a"), []);
-  assert.match((await report()).problem!, /jobs are held/);
+  assert.match((await report()).problem!, /are on hold/);
   assert.ok(await call(({ queues }) => queues.decide({ ...QUEUE, partition: 0 }, 0, "release")));
   assert.deepEqual([await take("a"), (await report()).problem], [[0], null]);
   finish();
@@ -62,7 +62,7 @@ Deno.test("A queue without dead letters holds a job with an invalid deliver-afte
 
 Deno.test("A client's __dlq.queue header hides no job", async () => {
   const { finish, produce, take } = await setUp("passed on", "", { nodes: 1 });
-  await produce({ headers: { [ONLY_FOR]: "another" } });
+  await produce({ headers: { [TARGET_QUEUE_HEADER]: "another" } });
   assert.deepEqual(await take("a"), [0]);
   finish();
 });
@@ -90,6 +90,6 @@ Deno.test("A queue with delayed jobs reports that its leader's date is wrong", a
   await wait(15_000);
   await delay(1000);
   assert.deepEqual(await take("a"), []);
-  assert.match((await report()).problem!, /the leader's date differs .* by 3600 s/);
+  assert.match((await report()).problem!, /the leader has a clock skew of 3600 s/);
   finish();
 });

@@ -132,7 +132,7 @@ Deno.test("A list that can't be read stops only lists, and one that is corrupt e
   await wait(dueMs - clock.wallMs() + 5000);
   await put(1);
   assert.deepEqual(await take("a"), [4]);
-  assert.match((await report()).problem!, /delayed messages can't be read/);
+  assert.match((await report()).problem!, /failed to read delayed messages/);
   away.start();
   await wait(10_000);
   const got = await take("a"), { delayed, lost, problem } = await report();
@@ -177,11 +177,11 @@ Deno.test("A report says when retention ends before a date, and when a date is i
   const { ask, delay, finish, report, take } = await setUp("dates", "retention_ms=30000");
   await delay(LATER_MS);
   assert.deepEqual(await take("a"), []);
-  assert.match((await report()).problem!, /retention\.ms=30000 lets them be deleted/);
+  assert.match((await report()).problem!, /retention\.ms=30000 may delete them/);
   assert.equal(await ask("REGISTER t retention_ms=50000"), "OK");
   assert.equal((await report()).problem, null);
   await delay(2 * DELAY_MS_MAX);
   assert.deepEqual(await take("a"), []);
-  assert.match((await report()).problem!, /more than a year ahead/);
+  assert.match((await report()).problem!, /more than a year in the future/);
   finish();
 });

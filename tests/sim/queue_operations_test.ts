@@ -94,8 +94,8 @@ Deno.test("A seek that can't be done says why, and moves nothing", async () => {
   await put(2);
   await send("PUT", "", { settings: {} });
   const refusals = [
-    [{ offset: 1 }, 400, /an offset belongs to one of the 2 partitions/],
-    [{ offset: 3, partition: 0 }, 410, /t has the offsets 0 to 2, not 3/],
+    [{ offset: 1 }, 400, /requires a partition: the topic has 2 partitions/],
+    [{ offset: 3, partition: 0 }, 410, /offset 3 is out of range for t: expected 0 to 2/],
     [{ to: "latest", partition: 2 }, 404, /t\/2/],
   ] as const;
   for (const [body, status, detail] of refusals) {
@@ -126,7 +126,7 @@ Deno.test("One dead letter is redriven once, also after a failover and by a late
   await kill(3);
   const { letters: [, { time: _, ...second } = { time: null }], next, topic } = await letters();
   assert.deepEqual([topic, next], ["dlq.t.q", null]);
-  const job = { partition: 0, offset: 1, attempts: 1, reason: "it was rejected", preview: "1" };
+  const job = { partition: 0, offset: 1, attempts: 1, reason: "rejected by the worker", preview: "1" };
   assert.deepEqual(second, { deadLetterOffset: 1, ...job });
   assert.equal((await redriveMessages(1)).status, 204);
   assert.deepEqual(await take("b"), [1]);
@@ -155,7 +155,7 @@ Deno.test("Redriving letters one by one keeps a bounded state, and ends with non
   for (const offset of upTo(count - 1, 1)) {
     assert.equal((await redriveMessages(offset)).status, 204);
   }
-  assert.match((await redriveMessages(count - 1)).json.detail, /before the older letter 0/);
+  assert.match((await redriveMessages(count - 1)).json.detail, /the oldest one \(offset 0\)/);
   for (const offset of [0, count - 1]) assert.equal((await redriveMessages(offset)).status, 204);
   assert.equal((await report()).deadLetters, 0);
   assert.equal((await take("b", 1000)).length, count);
@@ -167,7 +167,7 @@ Deno.test("One dead letter whose message was deleted needs the right to write, a
   await kill(2);
   await call((broker) => broker.deleteRecords("t", 2));
   const options = { deadLetterOffset: 1, mayAppend: false };
-  await assert.rejects(call(({ queues }) => queues.redriveSingle(QUEUE, options)), /may write/);
+  await assert.rejects(call(({ queues }) => queues.redriveSingle(QUEUE, options)), /write ACL/);
   assert.equal((await redriveMessages(1)).status, 204);
   assert.deepEqual([await take("b"), await take("c", 10, "other")], [[2], []]);
   finish();

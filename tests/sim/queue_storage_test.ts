@@ -279,7 +279,7 @@ Deno.test("A user's unfinished jobs take only its share of the node's memory, an
   assert.deepEqual([counts[0], counts.at(-1), await takeAs("bob", "bob")], [2000, 1, 2000]);
   // At the bound a queue works on one job after the other, and a delayed one doesn't stop it.
   assert.equal(await takeAs("eve", "q"), 1);
-  assert.match((await cluster.report()).problem!, /memory for unfinished jobs/);
+  assert.match((await cluster.report()).problem!, /memory limit for pending messages/);
   assert.ok(await say("a", "accept", 0));
   assert.deepEqual(await take("a"), [1]);
   await cluster.configure("share.release.backoff.ms", "60000");

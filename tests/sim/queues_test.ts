@@ -128,7 +128,7 @@ Deno.test("A queue is forgotten with its topic or by a command, and the next one
   assert.deepEqual(await take("a"), [0, 1]);
   assert.ok(await say("a", "accept", 0));
   await call(({ queues }) => queues.delete(QUEUE, { withSettings: true }));
-  await assert.rejects(say("a", "accept", 1), /t has no queue q/);
+  await assert.rejects(say("a", "accept", 1), /queue q not found in topic t/);
   await call(({ queues }) => queues.create(QUEUE, { isShareGroup: false }));
   assert.deepEqual(await take("b"), [0, 1]);
   assert.ok(await say("b", "accept", 0, 2));
@@ -182,7 +182,7 @@ Deno.test("A dead letter waits for a topic that takes it, and is sent back once"
   const { dying, problem } = await report();
   assert.deepEqual([dying, problem], [
     1,
-    "dead letters can't be written: topic dlq.t.q takes no dead letters: set errors.deadletterqueue.group.enable=true on it",
+    "failed to write dead letters: topic dlq.t.q does not accept dead letters: set errors.deadletterqueue.group.enable=true on it",
   ]);
   assert.equal((await call((broker) => broker.offsets("dlq.t.q"))).next, 0);
   assert.equal(await ask("REGISTER dlq.t.q errors.deadletterqueue.group.enable=true"), "OK");
@@ -251,7 +251,7 @@ Deno.test("A dead letter whose message was deleted is appended again, for its qu
   await call((broker) => broker.deleteRecords("t", 1));
   const redriveMessages = (mayAppend: boolean) =>
     call(({ queues }) => queues.redriveMessages(QUEUE, { mayAppend }));
-  await assert.rejects(redriveMessages(false), /only a user who may write/);
+  await assert.rejects(redriveMessages(false), /requires the write ACL/);
   assert.deepEqual(await redriveMessages(true), { sent: 2, deleted: 0, left: 0 });
   await put(1);
   assert.deepEqual([(await take("b")).sort(), await take("b", 9, "other")], [[1, 2, 3], [3]]);

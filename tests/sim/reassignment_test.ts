@@ -103,7 +103,7 @@ Deno.test("A reassignment moves single partitions, and refuses what it can't do"
   await administer((broker) => broker.changeSettings("t", { "min.insync.replicas": "2" }));
   assert.equal(await alter([[1], [2]]), INVALID_REPLICATION_FACTOR);
   const tooMany = { replicationFactor: 5, assignments: null };
-  await assert.rejects(administer((broker) => broker.reassign("t", tooMany)), /1 to 4 replicas/);
+  await assert.rejects(administer((broker) => broker.reassign("t", tooMany)), /allows 1 to 4/);
 
   // `--throttle` is refused, and `--verify` can clear throttles.
   for (const [configOperation, expected] of [[0, INVALID_CONFIG], [1, 0]] as const) {

@@ -66,7 +66,7 @@ Deno.test("A node with an older copy of its drive is refused if it lacks one mes
     assert.equal(raftEnd(), endPosition, "metadata was quiet");
     const third = await restartWith(putBack, cluster);
     assert.equal(third.state, "refused", `seed ${seed}`);
-    assert.match(third.refusal, /node 3 is an older copy: .* remove this node/);
+    assert.match(third.refusal, /node 3 was rolled back: .* remove this node/);
     await clock.settle(put(5));
     cluster.finish();
   }
@@ -82,12 +82,12 @@ Deno.test("A node with an older copy of its drive is refused at every start if i
   await clock.runFor(CONFIRMED_AFTER_MS);
   machines[2]!.isCorrupt = true; // so that its log may report corruption
   const third = await restartWith(putBack, cluster);
-  assert.match(third.refusal, /disk has gone back: .* end at/);
+  assert.match(third.refusal, /directory was rolled back: .* ends at/);
   third.kill();
   for (const machine of machines) machine.kill();
   third.start();
   await clock.runUntil(() => third.state !== "starting", { maxMs: STEP_MS_MAX });
-  assert.match(third.refusal, /disk has gone back: .* end at/);
+  assert.match(third.refusal, /directory was rolled back: .* ends at/);
   cluster.finish();
 });
 
@@ -113,6 +113,6 @@ Deno.test("A founder is refused with a copy of its drive from when it was alone"
   putBack();
   first.start();
   await clock.runUntil(() => first.state === "refused", { maxMs: STEP_MS_MAX });
-  assert.match(first.refusal, /node 1 is an older copy: .* join since/);
+  assert.match(first.refusal, /node 1 was rolled back: .* join since/);
   finish();
 });

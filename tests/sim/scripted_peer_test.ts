@@ -115,7 +115,7 @@ Deno.test("A removed node disconnects other nodes before it has answered its cli
   let code: RejectionCode = RejectionCode.notNow;
   const refuser = await startPeer(world, 9, {
     ...await membership(),
-    admit: (_hello, side) => side === "incoming" ? { refuse: "removed", code } : { ok: true },
+    admit: (_hello, side) => side === "incoming" ? { reject: "removed", code } : { ok: true },
   });
   // Only a registered node can tell another one that it was removed.
   await addCommand(encodeCommand(registrationOf(refuser), METADATA_FORMAT));

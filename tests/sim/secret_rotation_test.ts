@@ -109,8 +109,8 @@ Deno.test("The disk of a removed node, and its tokens, give no access", async ()
   for (const how of ["secret", "token"] as const) (await intrude(disk, how)).close("It works.");
   await removeNode(3);
   await untilAllHave(1, [first, second]);
-  await assert.rejects(intrude(disk, "secret"), /has a secret that was replaced/);
-  await assert.rejects(intrude(disk, "token"), /an earlier secret/);
+  await assert.rejects(intrude(disk, "secret"), /has an outdated cluster secret/);
+  await assert.rejects(intrude(disk, "token"), /an earlier cluster secret/);
   assert.equal(canRead(first.node!.inspect().metadata.secret.rotation, disk), false);
 
   third.start();

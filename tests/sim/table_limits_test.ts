@@ -90,7 +90,7 @@ Deno.test("A table leaves out keys that no URL can name, and says so", async () 
   const { json } = await get("t/keys?search=a");
   assert.deepEqual([json.messages.length, json.hasLongKeys], [1, true]);
   const key = ENCODER.encode(long);
-  await assert.rejects(tables.newest("t", key), /at most 6000 bytes, not 6001/);
+  await assert.rejects(tables.newest("t", key), /has 6001 bytes, .* at most 6000/);
   assert.deepEqual(await clock.settle(tables.partitionsWith("t", [key])), [[1]]);
   finish();
 });

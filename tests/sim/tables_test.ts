@@ -83,7 +83,7 @@ for (const way of ["a request", "a transaction"]) {
 Deno.test("A deletion over HTTP reaches all partitions of a table that doesn't fit into memory", async () => {
   const { finish, get, http, post } = await setUp("large", { partitions: 3, keyBytes: 400 });
   await post(Array.from({ length: 300 }, (_, at) => ({ key: `key ${at}`, value: "x" })));
-  assert.match((await get("a")).detail, /take more than/);
+  assert.match((await get("a")).detail, /key index .* exceeds/);
   await post({ key: "a", value: null });
   const { json } = await http({ line: "GET /v1/topics/t/messages?count=1000" });
   const tombstones = json.messages.filter(({ value }: { value: unknown }) => value === null);

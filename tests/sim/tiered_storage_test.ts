@@ -99,10 +99,10 @@ Deno.test("Old segments leave all disks, each node reads them, and they come bac
   for (const machine of machines) machine.freeBytes = 1e9;
   await set({ "local.retention.bytes": "-2" });
   await clock.runFor(5000);
-  assert.match(await check(), /4 of them are on their way back/);
+  assert.match(await check(), /4 of them are being rehydrated/);
   for (const machine of machines) machine.freeBytes = Infinity;
   await until(() => cluster.partition().segments.every(({ replicas }) => replicas.length === 3));
-  assert.match(await check(), /^all segments are on the disks/);
+  assert.match(await check(), /^all segments have local replicas/);
   cluster.bucket.intercept = () => "refused";
   await clock.runFor(200_000);
   assert.deepEqual([holders(1), await read("n3")], [3, upTo(17)]);
@@ -187,13 +187,13 @@ Deno.test("Nothing leaves the disks whose object is missing, archived, damaged o
   await until(() => released().length === 6);
   assert.match(
     await check(),
-    /^node \d: segments stay on the disks: job offload .* was replaced/m,
+    /^node \d: segments are not offloaded, and remain on local disks: job offload .* was replaced/m,
   );
   objects.delete(other!);
   await until(() => released().length === 7);
   assert.equal(await cluster.read(), upTo(29));
   await clock.runFor(1000);
-  assert.doesNotMatch(await check(), /stay on the disks/);
+  assert.doesNotMatch(await check(), /are not offloaded/);
   finish();
 });
 
@@ -291,7 +291,7 @@ Deno.test("One Fetch, and one reader of HTTP, wait for the old data of many part
     const reader = new MergedReader({
       broker,
       turns,
-      unpacking: new DecompressionBudget(clock),
+      decompression: new DecompressionBudget(clock),
       filter: null,
       isBackward: false,
       topic: { name: "t", topicId: (await broker.offsets("t")).topicId },

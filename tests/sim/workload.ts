@@ -190,7 +190,7 @@ export class Workload {
   /** Reports an error response that clients may not get in some scenarios. */
   checkError(request: string, answer: string): void {
     // If a node forwards a request to one that stops, the outcome may be unknown.
-    const isKnown = /this node is (starting|stopping)|^ERR outcome unknown: .*connection/.test(
+    const isKnown = /node is (starting|stopping|shutting down)|^ERR outcome unknown: .*connection/.test(
       answer,
     );
     if (!answer.startsWith("ERR") || isKnown) return;

@@ -1,5 +1,5 @@
 /**
- * The machine's clock, and which of its boots this is.
+ * The system clock and the host's boot id.
  *
  * @module
  */
@@ -10,12 +10,12 @@ import { setImmediate } from "node:timers";
 import type { Clock } from "../clock.ts";
 import { readTextOrNull } from "./system_files.ts";
 
-/** The runtime ends a longer timer at once, milliseconds. */
+/** Maximum timer delay, in milliseconds. The runtime fires a longer timer immediately. */
 const DELAY_MS_MAX = 2 ** 31 - 1;
 
 /**
- * {@link Clock} with the runtime's monotonic clock and timers. Timers are accurate to 1 or 2 ms. None takes longer than 24
- * days.
+ * {@link Clock} based on the runtime's monotonic clock and timers. Timers are accurate to 1 or 2 ms. Delays are capped
+ * at about 24 days.
  */
 export class RealClock implements Clock {
   readonly turns: Scheduler = new Scheduler(this);
@@ -29,18 +29,18 @@ export class RealClock implements Clock {
   }
 
   after(delayMs: number, task: () => void): Timer {
-    // The runtime would print a warning for other delays.
+    // Clamp the delay, because the runtime prints a warning for values out of range.
     const id = setTimeout(task, Math.min(Math.max(0, delayMs), DELAY_MS_MAX));
     return { cancel: () => clearTimeout(id) };
   }
 
-  /** Uses an immediate, which takes 0.8 µs. A timer of 0 ms takes 2.1 ms. */
+  /** Uses `setImmediate`, which takes 0.8 µs. A 0 ms timer takes 2.1 ms. */
   soon(task: () => void): void {
     setImmediate(task);
   }
 }
 
-/** Linux has an id for each boot of the machine. Elsewhere (`""`) each unclean stop counts as a power failure. */
+/** Returns the Linux boot id. Other systems return `""`, so every unclean shutdown counts as a power loss. */
 export function bootId(): string {
   return readTextOrNull("/proc/sys/kernel/random/boot_id")?.trim() ?? "";
 }

@@ -1,7 +1,7 @@
 import { strictEqual } from "node:assert/strict";
 import { RealClock } from "./clock.ts";
 
-Deno.test("RealClock.after() doesn't end a very long timer at once", async () => {
+Deno.test("RealClock.after() does not fire a very long timer immediately", async () => {
   const clock = new RealClock();
   let isEnded = false;
   const timer = clock.after(2 ** 31, () => isEnded = true);

@@ -1,11 +1,11 @@
 /**
- * A directory as a bucket: one file for each object. Several machines may share it.
+ * An object store backed by a directory, with one file per object. Several hosts may share the directory.
  *
- * A file is written in `.unfinished/`, synced, and then gets its name. So an object appears whole or not at all.
+ * A file is written in `.unfinished/`, synced and then renamed, so an object appears atomically.
  *
- * ⛔ U2. Nothing in the directory leads out of it. Every call reaches its file through `pinned_path.ts`, which follows no symbolic
- * link and opens only regular files. No existing file is ever written, so a hard link changes nothing outside. Files with
- * hard links are read, since snapshots by `cp -al` or `rsync --link-dest` consist of them.
+ * ⛔ U2: no access escapes the directory. Every call resolves its path through `pinned_path.ts`, which follows no
+ * symbolic links and opens only regular files. Existing files are never modified, so a hard link cannot affect outside
+ * files. Hard-linked files are readable, because snapshots made by `cp -al` or `rsync --link-dest` consist of them.
  *
  * @module
  */
@@ -25,35 +25,35 @@ import {
   type ObjectStore,
   ObjectStoreError,
   PAGE_OBJECTS_MAX,
-  placeOf,
+  resolveRange,
 } from "../object_store.ts";
 import { IrregularFileError, LinkedFolderError, PinnedFolder } from "./pinned_path.ts";
 
-/** The folder in which files are written before they get their names. */
+/** The directory for temporary files. */
 export const UNFINISHED = ".unfinished";
-/** The names that this store gives to files there. It removes no others. */
+/** Pattern of this store's temporary file names. Cleanup removes no other files. */
 const UNFINISHED_NAME = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
-/** Maximum number of entries in a folder. A list holds all their names in memory. */
+/** Maximum number of entries in a directory. A listing holds all their names in memory. */
 const FOLDER_ENTRIES_MAX = 1_000_000;
-/** A file there that nobody has written to for so long was left by a crash, milliseconds. */
+/** Age at which an unmodified temporary file is considered left over from a crash, in milliseconds. */
 const ABANDONED_MS = 3_600_000;
-/** A long file is synced after so many bytes: one sync of a gigabyte would stall others on that disk. */
+/** Sync interval for large files, in bytes. Syncing a gigabyte in one call would stall other users of the disk. */
 const SYNC_EVERY_BYTES = 8 * 1024 * 1024;
 const COPY_CHUNK_BYTES = 1024 * 1024;
-/** Objects have everybody's messages, and what proves the passwords of users. */
+/** Not world-readable, because objects contain all messages and the users' password hashes. */
 const FILE_MODE = 0o660;
 const OWNER_MODE = 0o600;
 const FOLDER_MODE = 0o770;
-/** How often a name is given again, because a `delete` has removed its empty folder in between. */
+/** Maximum number of rename attempts. A concurrent `delete` may remove the empty target directory. */
 const NAMING_ATTEMPTS = 5;
 
-/** The directory must exist: if a disk isn't mounted, the backup must not land on the one below it. */
+/** The root directory must already exist. Otherwise a missing mount would send the backup to the underlying disk. */
 export class DirectoryStore implements ObjectStore {
   readonly url: string;
   readonly #root: string;
   /**
-   * The folders at the top that have had an object. ⛔ One that vanishes is neither empty nor made again: its disk
-   * was unmounted, and what is written now would be hidden by the next mount.
+   * The top-level directories that are known to have had an object. ⛔ If one disappears, it is neither treated as
+   * empty nor re-created. Its disk was unmounted, and the next mount would hide anything written now.
    */
   readonly #tops = new Set<string>();
   #cleanedUpMs = -Infinity;
@@ -69,14 +69,14 @@ export class DirectoryStore implements ObjectStore {
 
   async get(name: string, range: ObjectRange): Promise<ObjectBytes> {
     using file = await this.#openObject(name);
-    return await this.#doing("read", name, async () => {
+    return await this.#withStoreErrors("read", name, async () => {
       const { size } = await file.stat();
-      const { start, end } = placeOf(range, { name, lengthBytes: size });
+      const { start, end } = resolveRange(range, { name, lengthBytes: size });
       const bytes = new Uint8Array(end - start);
       if (bytes.length > 0) await file.seek(start, Deno.SeekMode.Start);
       for (let at = 0; at < bytes.length;) {
         const count = await file.read(bytes.subarray(at));
-        if (count === null) throw new Error("the file has become shorter");
+        if (count === null) throw new Error("the file was truncated during the read");
         at += count;
       }
       return { bytes, lengthBytes: size };
@@ -85,7 +85,7 @@ export class DirectoryStore implements ObjectStore {
 
   async head(name: string): Promise<ObjectHead | null> {
     const { entry, parts } = splitName(name);
-    const info = await this.#doing("look at", name, async () => {
+    const info = await this.#withStoreErrors("stat", name, async () => {
       await using chain = await this.#openChain(parts);
       return infoOf(name, await Deno.lstat(chain.last.pathOf(entry)));
     }).catch(nullIfMissing);
@@ -110,7 +110,7 @@ export class DirectoryStore implements ObjectStore {
     if (names.length > FOLDERS_MAX) {
       throw new ObjectStoreError(
         "invalid",
-        `${this.url}/${folder} has over ${FOLDERS_MAX} folders`,
+        `${this.url}/${folder} has more than ${FOLDERS_MAX} subdirectories`,
       );
     }
     return names.map((name) => name.slice(folder.length, -1));
@@ -118,11 +118,11 @@ export class DirectoryStore implements ObjectStore {
 
   async delete(name: string): Promise<void> {
     const { entry, parts } = splitName(name);
-    await using chain = await this.#doing("delete", name, () => this.#openChain(parts)).catch(
+    await using chain = await this.#withStoreErrors("delete", name, () => this.#openChain(parts)).catch(
       nullIfMissing,
     );
     if (chain === null) return;
-    await this.#doing("delete", name, () => Deno.remove(chain.last.pathOf(entry))).catch(
+    await this.#withStoreErrors("delete", name, () => Deno.remove(chain.last.pathOf(entry))).catch(
       nullIfMissing,
     );
     try {
@@ -131,7 +131,7 @@ export class DirectoryStore implements ObjectStore {
       }
       this.#tops.delete(topOf(name));
     } catch {
-      // The folder isn't empty.
+      // The directory is not empty.
     }
   }
 
@@ -141,25 +141,25 @@ export class DirectoryStore implements ObjectStore {
 
   async copy(from: string, to: string): Promise<void> {
     using file = await this.#openObject(from);
-    const { nlink } = await this.#doing("read", from, () => file.stat());
+    const { nlink } = await this.#withStoreErrors("read", from, () => file.stat());
     const memory = new Uint8Array(COPY_CHUNK_BYTES);
-    const read = () => this.#doing("read", from, () => file.read(memory));
-    async function* pieces() {
+    const read = () => this.#withStoreErrors("read", from, () => file.read(memory));
+    async function* chunks() {
       for (let count; (count = await read()) !== null;) yield memory.subarray(0, count);
     }
-    // ⛔ A hard link may name a private file of this node. Its copy must not be readable for whoever made the link.
+    // ⛔ A hard link may point to a private file of this node. The link's creator must not be able to read the copy.
     const mode = (nlink ?? 1) > 1 ? OWNER_MODE : FILE_MODE;
-    await this.#write(to, pieces(), { isCreateOnly: false, mode });
+    await this.#write(to, chunks(), { isCreateOnly: false, mode });
   }
 
-  /** The time of a new file, which the file server sets. So the directory must be writable. */
+  /** Returns the mtime that the file server assigns to a new file. The directory must be writable. */
   nowMs(): Promise<number> {
     return this.#withNewFile({ name: UNFINISHED, mode: FILE_MODE }, async (file) => {
-      return (await this.#doing("look at", UNFINISHED, () => file.stat())).mtime!.getTime();
+      return (await this.#withStoreErrors("stat", UNFINISHED, () => file.stat())).mtime!.getTime();
     });
   }
 
-  /** Opens the root, and then each of these folders in the one before. */
+  /** Opens the root, and then each path component relative to its parent. */
   async #openChain(parts: readonly string[], { creates = false } = {}): Promise<FolderChain> {
     const chain = new FolderChain(await PinnedFolder.openRoot(this.#root));
     try {
@@ -177,17 +177,17 @@ export class DirectoryStore implements ObjectStore {
 
   #openObject(name: string): Promise<Deno.FsFile> {
     const { entry, parts } = splitName(name);
-    return this.#doing("read", name, async () => {
+    return this.#withStoreErrors("read", name, async () => {
       await using chain = await this.#openChain(parts);
       return await chain.last.openFile(entry);
     });
   }
 
-  /** `folder` is empty or ends with a slash. `null`: it doesn't exist. */
+  /** Opens a directory for listing, or returns `null` if it is missing. `folder` is empty or ends with a slash. */
   #openForList(folder: string): Promise<FolderChain | null> {
     if (folder !== "") checkObjectName(folder.slice(0, -1));
     const parts = folder.split("/").slice(0, -1);
-    return this.#doing("list", folder, () => this.#openChain(parts)).catch(nullIfMissing);
+    return this.#withStoreErrors("list", folder, () => this.#openChain(parts)).catch(nullIfMissing);
   }
 
   async #write(
@@ -198,44 +198,44 @@ export class DirectoryStore implements ObjectStore {
     checkObjectName(name);
     await this.#withNewFile({ name, mode }, async (file, unfinished) => {
       let unsyncedBytes = 0;
-      for await (const piece of body instanceof Uint8Array ? [body] : body) {
-        await this.#doing("write", name, async () => {
-          for (let at = 0; at < piece.length;) at += await file.write(piece.subarray(at));
-          if ((unsyncedBytes += piece.length) < SYNC_EVERY_BYTES) return;
+      for await (const chunk of body instanceof Uint8Array ? [body] : body) {
+        await this.#withStoreErrors("write", name, async () => {
+          for (let at = 0; at < chunk.length;) at += await file.write(chunk.subarray(at));
+          if ((unsyncedBytes += chunk.length) < SYNC_EVERY_BYTES) return;
           unsyncedBytes = 0;
           await file.syncData();
         });
       }
-      await this.#doing("write", name, async () => {
+      await this.#withStoreErrors("write", name, async () => {
         await file.sync();
-        await this.#giveName(unfinished, { name, isCreateOnly });
+        await this.#publish(unfinished, { name, isCreateOnly });
         this.#tops.add(topOf(name));
       });
     });
   }
 
-  /** Runs `work` with a new file, which is removed afterwards. */
+  /** Runs `work` with a temporary file, which is removed afterwards. */
   async #withNewFile<T>(
     { mode, name }: { name: string; mode: number },
     work: (file: Deno.FsFile, path: string) => Promise<T>,
   ): Promise<T> {
-    await using chain = await this.#doing(
+    await using chain = await this.#withStoreErrors(
       "write",
       name,
       () => this.#openChain([UNFINISHED], { creates: true }),
     );
     const path = chain.last.pathOf(crypto.randomUUID());
-    const file = await this.#doing(
+    const file = await this.#withStoreErrors(
       "write",
       name,
       () => Deno.open(path, { write: true, createNew: true, mode }),
     );
     try {
-      await this.#maybeCleanUp(chain.last, file).catch(() => {}); // another node does the same
+      await this.#maybeCleanUp(chain.last, file).catch(() => {}); // may race with another node
       return await work(file, path);
     } finally {
       file.close();
-      await Deno.remove(path).catch(() => {}); // it may have its name by now
+      await Deno.remove(path).catch(() => {}); // it may already have been renamed
     }
   }
 
@@ -250,7 +250,7 @@ export class DirectoryStore implements ObjectStore {
     }
   }
 
-  async #giveName(
+  async #publish(
     unfinished: string,
     { isCreateOnly, name }: { name: string; isCreateOnly: boolean },
   ): Promise<void> {
@@ -260,7 +260,7 @@ export class DirectoryStore implements ObjectStore {
         await using chain = await this.#openChain(parts, { creates: true });
         const path = chain.last.pathOf(entry);
         await (isCreateOnly ? link(unfinished, path) : Deno.rename(unfinished, path));
-        // All of them: whoever has made one may not have synced it yet.
+        // Sync every ancestor, because another writer may have created one without syncing it yet.
         for (const folder of chain.folders) await folder.sync();
         return;
       } catch (error) {
@@ -279,7 +279,7 @@ export class DirectoryStore implements ObjectStore {
     const { after, prefix } = wanted;
     await using chain = await this.#openForList(folder);
     if (chain === null) return;
-    // Otherwise deep folders would hold a number of descriptors that is quadratic in their depth.
+    // Otherwise the number of open descriptors would be quadratic in the directory depth.
     await chain.closeParents();
     for (const name of await this.#namesIn(folder, chain.last)) {
       if (!name.startsWith(prefix)) continue;
@@ -287,7 +287,7 @@ export class DirectoryStore implements ObjectStore {
         if (name > after || after.startsWith(name)) yield* this.#walk(name, wanted);
       } else if (name > after) {
         const path = chain.last.pathOf(name.slice(folder.length));
-        const found = await this.#doing("look at", name, () => Deno.lstat(path)).catch(
+        const found = await this.#withStoreErrors("stat", name, () => Deno.lstat(path)).catch(
           nullIfMissing,
         );
         const info = found && infoOf(name, found);
@@ -296,23 +296,23 @@ export class DirectoryStore implements ObjectStore {
     }
   }
 
-  /** Whole names, in order. Those of folders end with a slash. */
+  /** Returns the sorted full names of a directory's entries. Subdirectories end with a slash. */
   async #namesIn(folder: string, opened: PinnedFolder): Promise<string[]> {
     const names: string[] = [];
-    await this.#doing("list", folder, async () => {
+    await this.#withStoreErrors("list", folder, async () => {
       for await (const { isDirectory, name } of Deno.readDir(opened.path)) {
         if (isObjectName(folder + name)) names.push(`${folder}${name}${isDirectory ? "/" : ""}`);
         if (names.length <= FOLDER_ENTRIES_MAX) continue;
         throw new ObjectStoreError(
           "invalid",
-          `${this.url}/${folder} has over ${FOLDER_ENTRIES_MAX} entries`,
+          `${this.url}/${folder} has more than ${FOLDER_ENTRIES_MAX} entries`,
         );
       }
     }).catch(nullIfMissing);
     return names.sort();
   }
 
-  /** An unmounted disk takes all folders with it. So a folder that has vanished beside another known one was deleted. */
+  /** An unmount removes all top-level directories. If another known one still exists, this one was really deleted. */
   async #forgetIfDeleted(top: string): Promise<void> {
     const exists = (folder: string) => isDirectory(resolve(this.#root, folder));
     const others = [...this.#tops].filter((other) => other !== top && other !== "");
@@ -320,16 +320,16 @@ export class DirectoryStore implements ObjectStore {
     if ((await Promise.all(others.map(exists))).includes(true)) this.#tops.delete(top);
   }
 
-  /** Turns the errors of `work` into those of a store. */
-  async #doing<T>(verb: string, name: string, work: () => Promise<T>): Promise<T> {
+  /** Runs `work`, and converts its errors to `ObjectStoreError`. */
+  async #withStoreErrors<T>(verb: string, name: string, work: () => Promise<T>): Promise<T> {
     try {
       return await work();
     } catch (error) {
       if (error instanceof ObjectStoreError) throw error;
       const { code, message } = error as Error & { code?: string };
-      // The system's messages end with a path in /proc, which tells the reader nothing.
+      // Strip the path from the system's message. It points into /proc, and would not help the operator.
       const reason = message.replace(/^E[A-Z]+: /, "").split(/ \(os error|, \w+ '/)[0];
-      const text = `can't ${verb} ${this.url}/${name}: ${reason}`;
+      const text = `failed to ${verb} ${this.url}/${name}: ${reason}`;
       if (error instanceof LinkedFolderError) throw new ObjectStoreError("denied", text);
       if (error instanceof IrregularFileError || code === "ENAMETOOLONG") {
         throw new ObjectStoreError("invalid", text);
@@ -338,7 +338,7 @@ export class DirectoryStore implements ObjectStore {
         await this.#forgetIfDeleted(topOf(name));
         const needed = resolve(this.#root, this.#tops.has(topOf(name)) ? topOf(name) : "");
         if (!await isDirectory(needed)) {
-          throw new ObjectStoreError("noBucket", `there is no directory ${needed}`);
+          throw new ObjectStoreError("noBucket", `directory ${needed} does not exist`);
         }
         if (verb !== "write") throw new ObjectStoreError("missing", text);
       }
@@ -350,7 +350,7 @@ export class DirectoryStore implements ObjectStore {
   }
 }
 
-/** The open folders of a path, from the root down. */
+/** The open directories of a path, starting at the root. */
 class FolderChain implements AsyncDisposable {
   readonly folders: PinnedFolder[];
 
@@ -374,19 +374,19 @@ class FolderChain implements AsyncDisposable {
   }
 }
 
-/** The folders of an object's name, and its last part. @throws {ObjectStoreError} `invalid` */
+/** Splits an object name into its directories and its file name. @throws {ObjectStoreError} `invalid` */
 function splitName(name: string): { parts: string[]; entry: string } {
   checkObjectName(name);
   const parts = name.split("/");
   return { entry: parts.pop()!, parts };
 }
 
-/** The first folder of a name; empty if it has none. */
+/** Returns the top-level directory of a name, or "" if it has none. */
 function topOf(name: string): string {
   return name.includes("/") ? name.split("/")[0]! : "";
 }
 
-/** `null`: it is no regular file, so it is no object. */
+/** Returns `null` for anything other than a regular file. */
 function infoOf(name: string, { isFile, mtime, size }: Deno.FileInfo): ObjectInfo | null {
   return isFile
     ? { name, lengthBytes: size, modifiedMs: mtime!.getTime(), isArchived: false }
@@ -408,7 +408,7 @@ async function makeFolder(path: string): Promise<void> {
   });
 }
 
-/** Gives a file a name that isn't taken. File systems without hard links (SMB, FAT) can't do that in one step. */
+/** Links a file to a name that must not exist. This is not atomic on file systems without hard links (SMB, FAT). */
 async function link(from: string, to: string): Promise<void> {
   try {
     await Deno.link(from, to);

@@ -6,19 +6,19 @@ import { PinnedFolder } from "./pinned_path.ts";
 
 const ONE = new Uint8Array(1);
 const WHOLE = { bytesMax: 100 };
-/** It has the form of an unfinished file's name, and is old enough to be removed as one. */
+/** Matches the pattern of temporary files, and is old enough to be cleaned up as one. */
 const SECRET = "00000000-0000-0000-0000-000000000000";
 
 const unfinishedIn = (path: string) =>
   [...Deno.readDirSync(`${path}/.unfinished`)].map(({ name }) => name);
 
-Deno.test("DirectoryStore is an ObjectStore, and leaves no unfinished files", (t) =>
+Deno.test("DirectoryStore implements ObjectStore, and leaves no temporary files", (t) =>
   inFolder(async (path) => {
     await checkObjectStore(t, new DirectoryStore(path));
     assert.deepEqual(unfinishedIn(path), []);
   }));
 
-Deno.test("DirectoryStore doesn't take a missing directory for an empty one", () =>
+Deno.test("DirectoryStore does not treat a missing directory as empty", () =>
   inFolder(async (path) => {
     const store = new DirectoryStore(`${path}/not-mounted`);
     const calls = [
@@ -34,7 +34,7 @@ Deno.test("DirectoryStore doesn't take a missing directory for an empty one", ()
     assert.deepEqual([...Deno.readDirSync(path)], []);
   }));
 
-Deno.test("DirectoryStore removes what a crash has left, and no other file", () =>
+Deno.test("DirectoryStore removes only temporary files left by a crash", () =>
   inFolder(async (path) => {
     await Deno.mkdir(`${path}/.unfinished`);
     const [old, recent] = [crypto.randomUUID(), crypto.randomUUID()];
@@ -48,7 +48,7 @@ Deno.test("DirectoryStore removes what a crash has left, and no other file", () 
     assert.deepEqual(unfinishedIn(path).sort(), [recent, "node.json"]);
   }));
 
-Deno.test("DirectoryStore doesn't go on below a disk that was unmounted", () =>
+Deno.test("DirectoryStore does not write to the mount point of an unmounted disk", () =>
   inFolder(async (path) => {
     const writer = new DirectoryStore(path), reader = new DirectoryStore(path);
     await writer.put("c/first", new Uint8Array(1));
@@ -63,12 +63,12 @@ Deno.test("DirectoryStore doesn't go on below a disk that was unmounted", () =>
     await writer.put("c/tail/a", new Uint8Array(1));
   }));
 
-Deno.test("DirectoryStore takes a vanished folder for deleted if another one is still there", () =>
+Deno.test("DirectoryStore treats a missing directory as deleted if another one still exists", () =>
   inFolder(async (path) => {
     const writer = new DirectoryStore(path), reader = new DirectoryStore(path);
     await writer.put("old/first", new Uint8Array(1));
     await reader.head("old/first");
-    // The bucket is emptied, and the backup moves to a new folder.
+    // The bucket is emptied, and the backup moves to a new directory.
     await Deno.remove(`${path}/old`, { recursive: true });
     await writer.put("new/first", new Uint8Array(1));
     await reader.head("new/first");
@@ -76,7 +76,7 @@ Deno.test("DirectoryStore takes a vanished folder for deleted if another one is 
     await writer.put("old/claims/closed", new Uint8Array(0));
   }));
 
-/** A bucket, and a folder outside with a file that no call may read, change or delete. */
+/** A bucket, and an outside directory with a file that no call may read, modify or delete. */
 async function besideSecret(path: string) {
   const bucket = `${path}/bucket`, outside = `${path}/outside`;
   for (const folder of [bucket, outside]) await Deno.mkdir(folder);
@@ -89,7 +89,7 @@ async function besideSecret(path: string) {
   return { bucket, outside, store: new DirectoryStore(bucket), assertUntouched };
 }
 
-Deno.test("DirectoryStore follows no link to a folder, in any call", () =>
+Deno.test("DirectoryStore never follows a symbolic link to a directory", () =>
   inFolder(async (path) => {
     const { assertUntouched, bucket, outside, store } = await besideSecret(path);
     await store.put("a/own", ONE);
@@ -121,14 +121,14 @@ Deno.test("DirectoryStore follows no link to a folder, in any call", () =>
     assertUntouched();
   }));
 
-Deno.test("DirectoryStore reads only regular files, and writes through no link", () =>
+Deno.test("DirectoryStore reads only regular files, and never writes through a link", () =>
   inFolder(async (path) => {
     const { assertUntouched, bucket, outside, store } = await besideSecret(path);
     await Deno.symlink(`${outside}/${SECRET}`, `${bucket}/link`);
     await Deno.symlink(`${outside}/absent`, `${bucket}/dangling`);
     await Deno.symlink("/dev/zero", `${bucket}/device`);
     const names = ["link", "dangling", "device"];
-    // To open a FIFO blocks until it has a writer.
+    // Opening a FIFO blocks until it has a writer.
     const fifo = await Promise.try(() =>
       new Deno.Command("mkfifo", { args: [`${bucket}/fifo`] }).output()
     ).catch(() => null);
@@ -145,7 +145,7 @@ Deno.test("DirectoryStore reads only regular files, and writes through no link",
     assertUntouched();
   }));
 
-Deno.test("DirectoryStore changes and discloses nothing through a hard link", () =>
+Deno.test("DirectoryStore neither modifies nor discloses data through a hard link", () =>
   inFolder(async (path) => {
     const { assertUntouched, bucket, outside, store } = await besideSecret(path);
     for (const name of ["a", "b"]) await Deno.link(`${outside}/${SECRET}`, `${bucket}/${name}`);
@@ -158,7 +158,7 @@ Deno.test("DirectoryStore changes and discloses nothing through a hard link", ()
 
 Deno.test({
   ...skippable(
-    "DirectoryStore follows no link that replaces a folder during a call",
+    "DirectoryStore does not follow a link that replaces a directory during a call",
     Deno.build.os === "linux" ? null : "it needs Linux",
   ),
   fn: () =>

@@ -1,6 +1,6 @@
 /**
- * Decides which TLS handshake is next. Each one costs a millisecond or more of CPU time, even if the client never
- * finishes it. Without this queue a flood of handshakes would leave no time for open connections.
+ * Schedules TLS handshakes. Each one costs at least a millisecond of CPU time, even if the client never completes it.
+ * Without this queue, a flood of handshakes would starve established connections.
  *
  * @module
  */
@@ -9,33 +9,33 @@ import { networkOf } from "../accept.ts";
 import type { Connection } from "../network.ts";
 
 /**
- * After a handshake the queue pauses for as long as it took, so that open connections get their share. This is the
- * longest pause, in case the process was suspended during the handshake; milliseconds.
+ * Maximum delay between handshakes, in milliseconds. The delay equals the duration of the last handshake, to leave time
+ * for established connections. The cap matters if the process was paused during the handshake.
  */
 const REST_MS_MAX = 20;
 /**
- * The next handshake may start after so long, even if this one is not answered, milliseconds. It then waits for its
- * client, and costs nothing.
+ * Time after which the next handshake may start even if the current one is incomplete, in milliseconds. The current
+ * one is then waiting for its client, and uses no CPU.
  */
 const TURN_MS_MAX = 50;
 
 interface Waiting {
   connection: Connection;
-  /** `false`: the connection was closed while it waited. */
+  /** Resolves with `false` if the connection was closed while it waited. */
   resolve: (isNext: boolean) => void;
 }
 
-/** One per process. */
+/** Runs the TLS handshakes of all of a process's listeners, one at a time. */
 export class HandshakeQueue {
-  /** By host. The newest connection is the last. */
+  /** Waiting connections by host, oldest first. */
   readonly #waiting: Map<string, Waiting[]> = new Map();
   #isBusy = false;
 
-  /** Runs `shake` when it is the connection's turn. Returns false if the connection was closed before that. */
-  async run(connection: Connection, shake: () => Promise<void>): Promise<boolean> {
+  /** Calls `perform` when the connection is selected. Returns false if the connection was closed before that. */
+  async run(connection: Connection, perform: () => Promise<void>): Promise<boolean> {
     if (this.#isBusy && !await this.#turn(connection)) return false;
     this.#isBusy = true;
-    const shaking = shake();
+    const shaking = perform();
     this.#endTurnAfter(shaking);
     await shaking;
     return true;
@@ -72,8 +72,8 @@ export class HandshakeQueue {
   }
 
   /**
-   * Starts the newest handshake of the host that has the fewest. So a flood from one host does not delay other hosts.
-   * The newest comes first since, in an overload, the clients of the oldest have probably given up.
+   * Starts the newest handshake of the host with the fewest waiting, so a flood from one host does not delay others.
+   * The order is LIFO because, under overload, the oldest clients have probably timed out.
    */
   #next(): void {
     let fewest: [host: string, ofHost: Waiting[]] | null = null;

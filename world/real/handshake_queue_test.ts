@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import type { Connection } from "../network.ts";
 import { HandshakeQueue } from "./handshake_queue.ts";
 
-Deno.test("HandshakeQueue.run() runs one handshake at a time: the newest of the host that has the fewest", async () => {
+Deno.test("HandshakeQueue.run() runs one handshake at a time, newest first from the least busy host", async () => {
   const queue = new HandshakeQueue();
   const order: string[] = [];
   let running = 0;
@@ -23,7 +23,7 @@ Deno.test("HandshakeQueue.run() runs one handshake at a time: the newest of the 
   queue.leave(connections[2]!);
 });
 
-Deno.test("HandshakeQueue.run() goes on after a handshake that fails, or that is not answered", async () => {
+Deno.test("HandshakeQueue.run() continues after a handshake fails or stalls", async () => {
   const queue = new HandshakeQueue();
   const failing = queue.run({ remote: "a:1" } as Connection, () => Promise.reject(new Error("no")));
   const waiting = Promise.withResolvers<void>();

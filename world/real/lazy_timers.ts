@@ -1,6 +1,6 @@
 /**
- * Timers for time limits. Nearly all of them are cancelled within milliseconds, and to set and clear one of the runtime takes
- * 5 µs. So a long timer gets one only if it is still wanted after a moment.
+ * Cheap timers for timeouts. Most timeouts are cancelled within milliseconds, and setting and clearing a runtime timer
+ * takes 5 µs. A long timeout therefore gets a runtime timer only if it is still active after a short delay.
  *
  * @module
  */
@@ -8,17 +8,17 @@
 import type { Clock } from "../clock.ts";
 import type { Timer } from "../event_loop.ts";
 
-/** Shorter timers are set at once, milliseconds. */
+/** Timers with a shorter delay (ms) are armed immediately. */
 const DELAY_MS_MIN = 1000;
-/** Longer ones after so long at most, milliseconds. */
+/** Maximum delay before a longer timer is armed, in milliseconds. */
 const LAZY_MS = 20;
 
-/** A long timer. */
+/** A long timer that is armed lazily. */
 class LazyTimer implements Timer {
-  /** `null`: it isn't set yet. */
+  /** The runtime timer, or `null` until it is armed. */
   set: Timer | null = null;
 
-  /** @param task `null`: it is cancelled. */
+  /** @param task The callback, or `null` after cancellation. */
   constructor(public task: (() => void) | null, readonly atMs: number) {}
 
   cancel(): void {
@@ -27,7 +27,7 @@ class LazyTimer implements Timer {
   }
 }
 
-/** The same as the clock's `after`. */
+/** A drop-in replacement for `Clock.after`. */
 export class LazyTimers {
   readonly #clock: Pick<Clock, "after" | "nowMs">;
   #young: LazyTimer[] = [];

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import { LazyTimers } from "./lazy_timers.ts";
 
-Deno.test("LazyTimers runs each task on time, unless it is cancelled before or after it was set", async () => {
+Deno.test("LazyTimers runs each task on time, unless it is cancelled before or after it is armed", async () => {
   const clock = new SimClock(), timers = new LazyTimers(clock), ran: number[] = [];
   const startMs = clock.nowMs();
   const after = (ms: number) => timers.after(ms, () => ran.push(clock.nowMs() - startMs));
@@ -16,7 +16,7 @@ Deno.test("LazyTimers runs each task on time, unless it is cancelled before or a
   assert.deepEqual(ran, [5, 1000, 1100, 3000]);
 });
 
-Deno.test("LazyTimers sets one timer of the clock for many limits that are cancelled soon", async () => {
+Deno.test("LazyTimers uses one clock timer for many timeouts that are cancelled early", async () => {
   const clock = new SimClock();
   let set = 0;
   const timers = new LazyTimers({

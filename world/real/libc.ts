@@ -1,10 +1,10 @@
 /**
- * Calls into the C library, for what the runtime doesn't offer.
+ * Access to the C library, for functions that the runtime lacks.
  *
  * @module
  */
 
-/** Opens glibc. `null`: this system has another C library, or we may not call it. */
+/** Loads glibc. Returns `null` if the system has another C library, or if FFI is not permitted. */
 export function openLibc<Symbols extends Deno.ForeignLibraryInterface>(
   symbols: Symbols,
 ): Deno.DynamicLibrary<Symbols> | null {

@@ -9,13 +9,13 @@ import { printableJson, printableText } from "../printable.ts";
 import { LOG_LEVELS, type LogFields, type Logger, type LogLevel } from "../logger.ts";
 import { NON_BLOCKING_WRITE_BYTES, openOutputCapacity } from "./output_capacity.ts";
 
-/** Its file descriptor. */
+/** The file descriptor of stderr. */
 const STDERR = 2;
 
-/** The lowest level that is logged, or nothing. */
+/** The lowest level that is logged, or `off`. */
 export type LogThreshold = LogLevel | "off";
 
-/** Writes a finished line, which includes its newline. */
+/** Writes a formatted line, including its newline. */
 export type LogSink = (line: string) => void;
 
 /** Options of both loggers. */
@@ -86,16 +86,16 @@ export class JsonLogger extends LineLogger {
   }
 }
 
-/** Writes lines to stderr. If its reader is gone, lines are lost; if it is too slow, the process waits. */
+/** Writes lines to stderr. Drops them if the reader has exited, and blocks if the reader is slow. */
 export function stderrSink(): LogSink {
   return sinkTo(Deno.stderr);
 }
 
 /**
- * The same for a process that must not wait for its reader: lines are lost if that is more than a little late. ⛔ The log
- * driver of a container may stop for a while, and a pipe only keeps 64 KiB: then all nodes of a cluster would stand still.
+ * Like {@link stderrSink}, but drops lines instead of blocking. ⛔ A container's log driver can stall, and a pipe
+ * buffers only 64 KiB. Blocking writes could then freeze every node of a cluster.
  *
- * A terminal can still stop the process, if the program that shows it hangs: it may have room for a part of a line.
+ * A hung terminal can still block the process, because it may have space for only part of a line.
  */
 export function unblockedStderrSink(): LogSink {
   const hasCapacity = openOutputCapacity(STDERR);
@@ -107,7 +107,7 @@ export function unblockedStderrSink(): LogSink {
   });
 }
 
-/** Appends lines to a file, which it creates if necessary. */
+/** Appends lines to a file, and creates the file if necessary. */
 export class LogFile {
   readonly #path: string;
   #file: Deno.FsFile;
@@ -120,9 +120,9 @@ export class LogFile {
   }
 
   /**
-   * Opens the path again, after log rotation has moved the file away.
+   * Reopens the path after log rotation.
    *
-   * @throws {Deno.errors} if that fails. Then it continues in the old file.
+   * @throws {Deno.errors} if that fails. Logging then continues in the old file.
    */
   reopen(): void {
     const file = openToAppend(this.#path);
@@ -131,7 +131,7 @@ export class LogFile {
   }
 }
 
-/** Only for the node's user and group: the lines name users and addresses. An existing file keeps its mode. */
+/** A new file is not world-readable, because logs contain user names and addresses. An existing one keeps its mode. */
 function openToAppend(path: string): Deno.FsFile {
   return Deno.openSync(path, { append: true, create: true, mode: 0o640 });
 }
@@ -143,7 +143,7 @@ function sinkTo(file: { writeSync(bytes: Uint8Array): number }): LogSink {
       let rest = encoder.encode(line);
       while (rest.length > 0) rest = rest.subarray(file.writeSync(rest));
     } catch {
-      // A broken or full pipe, or a full disk. There is no place to report it.
+      // The pipe is broken or full, or the disk is full. There is nowhere to report that.
     }
   };
 }

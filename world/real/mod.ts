@@ -1,7 +1,7 @@
 /**
- * The real implementations of the world's interfaces: the machine's clock, random source and TCP, and log lines on
- * stderr or in a file. The real disks are in `storage/disk/`. Only tests and the code that starts a process (`cli/`,
- * `server/`'s entry) may import this part, never a core.
+ * The real implementations of the `World` interfaces: the system clock, randomness, TCP, and logging to stderr or a
+ * file. The real disks are in `storage/disk/`. Only tests and process entry points (`cli/` and that of `server/`) may
+ * import this module.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Byte streams over this machine's TCP, with or without TLS.
+ * The real network: TCP with optional TLS.
  *
  * @module
  */
@@ -22,16 +22,16 @@ import { secureContextOf, SecuredConnection, type TlsIdentity } from "./secured_
 import { connectSocket } from "./socket_connection.ts";
 import { networkErrorFrom, TcpNetwork } from "./tcp_network.ts";
 
-/** Under TLS: how many bytes of one connection may be received but not read, before we stop receiving. */
+/** Maximum unread bytes on a TLS connection before it applies backpressure. */
 const UNREAD_BYTES_MAX = 256 * 1024;
 
-/** Limit for a port's connections whose handshake is not finished. */
+/** Maximum number of incomplete TLS handshakes per listener. */
 const UNFINISHED_HANDSHAKES_MAX = 1024;
 
-/** A process's identity under TLS and the authorities it trusts, in PEM. */
+/** A process's TLS identity and trusted certificate authorities, in PEM format. */
 export interface TlsSettings {
   identity?: TlsIdentity;
-  /** Trusted certificate authorities. If empty, the public ones. */
+  /** Trusted certificate authorities. If empty, the public CAs are trusted. */
   authorities: readonly string[];
 }
 
@@ -39,14 +39,14 @@ export interface TlsSettings {
 export class RealNetwork implements Network {
   readonly #tcp: Network;
   #tls: TlsSettings | null;
-  /** Made from the identity at first use. */
+  /** Created from the identity on first use. */
   #context: SecureContext | null = null;
   readonly #queue = new HandshakeQueue();
   readonly #proxies: TrustedProxies | null;
 
   /**
-   * @param tcp What is below: by default, the runtime's TCP.
-   * @param options `proxies`: those that may say whom they speak for.
+   * @param tcp The underlying transport. Default: the runtime's TCP.
+   * @param options `proxies`: the proxies that are trusted to report client addresses.
    */
   constructor(
     tls: TlsSettings | null = null,
@@ -66,9 +66,9 @@ export class RealNetwork implements Network {
     return this.#tcp.packetMac ?? null;
   }
 
-  /** Sets the TLS settings for new connections. @throws if the identity is not usable. Then nothing changes. */
+  /** Sets the TLS settings for new connections. @throws if the identity is invalid. The old settings then remain. */
   replaceTls(tls: TlsSettings): void {
-    assertLocal(this.#tls !== null, "a running process can't enable TLS");
+    assertLocal(this.#tls !== null, "TLS cannot be enabled at run time");
     this.#context = secureContextOf(tls.identity!);
     this.#tls = tls;
   }
@@ -84,7 +84,7 @@ export class RealNetwork implements Network {
     return new SecuredListener(await this.#listen(address), { context, queue: this.#queue });
   }
 
-  /** A proxy names its client before TLS begins. */
+  /** Listens without TLS. The PROXY protocol header precedes the TLS handshake, so it is handled here. */
   async #listen(address: Address): Promise<Listener> {
     const listener = await this.#tcp.listen(address);
     return this.#proxies === null ? listener : new ProxiedListener(listener, this.#proxies);
@@ -107,7 +107,7 @@ class SecuredListener implements Listener {
   readonly #unfinished = new PendingConnections(UNFINISHED_HANDSHAKES_MAX);
   readonly #context: () => SecureContext;
 
-  /** @param options `context`: returns the current one. */
+  /** @param options `context` returns the current TLS context. */
   constructor(
     tcp: Listener,
     { context, queue }: { context: () => SecureContext; queue: HandshakeQueue },

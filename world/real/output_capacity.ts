@@ -1,28 +1,28 @@
 /**
- * Tells whether a write to a pipe would wait for its reader.
+ * Checks whether a write to a pipe would block.
  *
  * @module
  */
 
 import { openLibc } from "./libc.ts";
 
-// Values on Linux, for every architecture that Deno supports.
+// The value on Linux, for every architecture that Deno supports.
 const POLLOUT = 4;
-/** Bytes that a pipe or socket with any room takes without a wait (`PIPE_BUF`). */
+/** Number of bytes that a writable pipe or socket accepts without blocking (`PIPE_BUF`). */
 export const NON_BLOCKING_WRITE_BYTES = 4096;
 
 const SYMBOLS = {
   poll: { parameters: ["buffer", "usize", "i32"], result: "i32" },
 } as const;
 
-/** How long we wait for a reader that is a little late, milliseconds. */
+/** Maximum time to block for a slow reader, in milliseconds. */
 const BLOCKING_BUDGET_MS_MAX = 100;
-/** So much of that comes back in each millisecond: a reader that is always late costs 1% of the time. */
+/** Refill rate of that budget per millisecond. A reader that is always slow costs 1% of the time. */
 const BLOCKING_BUDGET_REFILL = 0.01;
 
 /**
- * Returns a function that says whether {@link NON_BLOCKING_WRITE_BYTES} can be written now. Deno can't write to stderr without a wait, so
- * we ask the C library. If glibc is missing, the answer is always yes.
+ * Returns a function that checks whether {@link NON_BLOCKING_WRITE_BYTES} can be written now. It calls poll(2), because
+ * Deno has no non-blocking write to stderr. Without glibc, the function always returns true.
  */
 export function openOutputCapacity(descriptor: number): () => boolean {
   const library = openLibc(SYMBOLS);
@@ -35,24 +35,24 @@ export function openOutputCapacity(descriptor: number): () => boolean {
 }
 
 /**
- * Makes a function that waits a little for room. ⛔ Without that, lines would be lost whenever many come at once, though
- * their reader is there: it only begins to read after it was woken up.
+ * Returns a function that blocks briefly until the pipe is writable. ⛔ Otherwise any burst would lose lines even with a
+ * healthy reader, because the reader needs time to wake up.
  *
- * @param awaitCapacity Returns whether there is room, as soon as there is, or after that time.
+ * @param awaitCapacity Waits up to `waitMs` for the pipe to become writable, and returns whether it is.
  */
 export function withBlockingBudget(
   awaitCapacity: (waitMs: number) => boolean,
   nowMs: () => number,
 ): () => boolean {
-  let patienceMs = BLOCKING_BUDGET_MS_MAX;
+  let budgetMs = BLOCKING_BUDGET_MS_MAX;
   let lastMs = nowMs();
   return () => {
     const startMs = nowMs();
     const regainedMs = (startMs - lastMs) * BLOCKING_BUDGET_REFILL;
-    patienceMs = Math.min(BLOCKING_BUDGET_MS_MAX, patienceMs + regainedMs);
-    const hasCapacity = awaitCapacity(Math.floor(patienceMs));
+    budgetMs = Math.min(BLOCKING_BUDGET_MS_MAX, budgetMs + regainedMs);
+    const hasCapacity = awaitCapacity(Math.floor(budgetMs));
     lastMs = nowMs();
-    patienceMs = Math.max(0, patienceMs - (lastMs - startMs));
+    budgetMs = Math.max(0, budgetMs - (lastMs - startMs));
     return hasCapacity;
   };
 }

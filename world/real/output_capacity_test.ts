@@ -11,7 +11,7 @@ const PROGRAM = `
 `;
 
 Deno.test({
-  name: "unblockedStderrSink() loses lines while nobody reads them, and doesn't wait",
+  name: "unblockedStderrSink() drops lines instead of blocking when the reader stalls",
   ignore: Deno.build.os !== "linux",
   async fn() {
     const child = new Deno.Command(Deno.execPath(), {
@@ -25,7 +25,7 @@ Deno.test({
     clearTimeout(killer);
     assert.ok(!written.done, "it waits for its reader");
     const errors = child.stderr.getReader();
-    // There is room again.
+    // The pipe is writable again.
     await errors.read();
     await child.stdin.close();
     let bytes = 0;
@@ -40,9 +40,9 @@ Deno.test({
   },
 });
 
-Deno.test("withBlockingBudget() waits for a reader that is a little late, and not again and again for one that is gone", () => {
+Deno.test("withBlockingBudget() waits for a slow reader, but not repeatedly for a stalled one", () => {
   let nowMs = 0;
-  /** When there will be room. */
+  /** The time at which the pipe becomes writable. */
   let roomMs = 0;
   const hasCapacity = withBlockingBudget((waitMs) => {
     const isSoon = roomMs <= nowMs + waitMs;

@@ -1,15 +1,15 @@
 /**
- * Walks a directory tree that others can change, without following a symbolic link.
+ * Walks a directory tree that other processes can modify, without following symbolic links.
  *
- * A check of a path proves nothing about its later use:
+ * Checking a path before using it is a TOCTOU race:
  *
  * 1. The node checks that `a` is a directory.
  * 2. An attacker replaces `a` with a link to the data directory.
  * 3. The node deletes `a/b`.
  *
- * So each component is opened with `O_PATH | O_NOFOLLOW`, and the next call names it as `/proc/self/fd/N`. The kernel
- * resolves that to the opened inode, as `openat(2)` does. `O_PATH` doesn't open the file itself, so a FIFO can't block and
- * no device driver runs. Without `/proc` (macOS), links are refused too, but the race remains.
+ * Each component is therefore opened with `O_PATH | O_NOFOLLOW`, and the next call refers to it as `/proc/self/fd/N`.
+ * The kernel resolves that to the opened inode, like `openat(2)`. `O_PATH` does not open the file itself, so a FIFO
+ * cannot block and no device driver runs. Without `/proc` (macOS), links are still rejected, but the race remains.
  *
  * @module
  */
@@ -22,15 +22,15 @@ const O_PATH = 0o10000000;
 const DESCRIPTORS = "/proc/self/fd";
 const HAS_DESCRIPTORS = Deno.build.os === "linux" && existsSync(DESCRIPTORS);
 
-/** A directory was expected, and the entry is a symbolic link. */
+/** An entry that should be a directory is a symbolic link. */
 export class LinkedFolderError extends Error {}
 
-/** A regular file was expected, and the entry is a symbolic link, a directory, a FIFO, a socket or a device. */
+/** An entry that should be a regular file is a symbolic link, a directory, a FIFO, a socket or a device. */
 export class IrregularFileError extends Error {}
 
-/** An open directory. Its errors are those of the system, with `code`. */
+/** An open directory. Its methods throw system errors that have a `code`. */
 export class PinnedFolder implements AsyncDisposable {
-  /** Names this directory until it is closed, whatever happens to the names that led to it. */
+  /** Refers to this directory until it is closed, even if the original path is renamed or replaced. */
   readonly path: string;
   readonly #handle: FileHandle | null;
 
@@ -39,7 +39,7 @@ export class PinnedFolder implements AsyncDisposable {
     this.#handle = handle;
   }
 
-  /** Opens a path that the operator has chosen. It may contain links. */
+  /** Opens a path that the operator configured. It may contain symbolic links. */
   static async openRoot(path: string): Promise<PinnedFolder> {
     if (HAS_DESCRIPTORS) {
       return new PinnedFolder(path, await open(path, O_PATH | constants.O_DIRECTORY));
@@ -48,7 +48,7 @@ export class PinnedFolder implements AsyncDisposable {
     return new PinnedFolder(path, null);
   }
 
-  /** The path of an entry. ⛔ Use it only for calls that don't follow a link there: lstat, mkdir, rename, unlink, `O_EXCL`. */
+  /** Returns an entry's path. ⛔ Use it only in calls that follow no link: lstat, mkdir, rename, unlink, `O_EXCL`. */
   pathOf(entry: string): string {
     return `${this.path}/${entry}`;
   }
@@ -76,7 +76,7 @@ export class PinnedFolder implements AsyncDisposable {
     const path = this.pathOf(entry);
     await using handle = HAS_DESCRIPTORS ? await open(path, O_PATH | constants.O_NOFOLLOW) : null;
     const info = await (handle?.stat() ?? lstat(path));
-    if (!info.isFile()) throw new IrregularFileError("it is not a regular file");
+    if (!info.isFile()) throw new IrregularFileError("not a regular file");
     return await Deno.open(handle === null ? path : `${DESCRIPTORS}/${handle.fd}`);
   }
 
@@ -94,6 +94,6 @@ export class PinnedFolder implements AsyncDisposable {
 async function mustNotBeLink(path: string, entry: string): Promise<void> {
   if (!(await lstat(path)).isSymbolicLink()) return;
   throw new LinkedFolderError(
-    `${entry} is a symbolic link, and Walrus follows none inside a bucket. Remove it, or use a bind mount`,
+    `${entry} is a symbolic link, which Walrus does not follow inside a bucket. Remove it, or use a bind mount`,
   );
 }

@@ -1,13 +1,14 @@
 /**
- * Proxies and load balancers that the operator has named. Only they may say whom they speak for.
+ * Support for trusted proxies and load balancers. Only those that the operator has configured may report a client's
+ * address.
  *
- * A proxy does that with the PROXY protocol, in front of everything else on a connection, or with HTTP's `X-Forwarded-For`
+ * A proxy reports it in a PROXY protocol header at the start of the connection, or in HTTP's `X-Forwarded-For`
  * (server/protocols/http/logins.ts).
  *
- * | version | head of a connection |
+ * | version | header |
  * | --- | --- |
  * | 1 | `PROXY TCP4 CLIENT PROXY CLIENTPORT PORT` and CR LF, or `PROXY UNKNOWN …` and CR LF |
- * | 2 | 12 bytes {@link SIGNATURE}, u8 version and command, u8 family, u16 length, then so many bytes: the addresses and more |
+ * | 2 | {@link SIGNATURE} (12 bytes), u8 version and command, u8 family, u16 length, then the addresses and TLVs |
  *
  * Numbers are big-endian. Source: https://www.haproxy.org/download/3.0/doc/proxy-protocol.txt, sections 2.1 and 2.2.
  *
@@ -25,44 +26,44 @@ import {
   type Listener,
 } from "../network.ts";
 
-/** Begins version 2: CR LF CR LF NUL CR LF `QUIT` LF. */
+/** The version 2 signature: CR LF CR LF NUL CR LF `QUIT` LF. */
 const SIGNATURE = Uint8Array.of(13, 10, 13, 10, 0, 13, 10, 81, 85, 73, 84, 10);
 const TEXT_BEGIN = new TextEncoder().encode("PROXY ");
-/** The longest head of version 1, with CR LF. */
+/** Maximum size of a version 1 header, including CR LF. */
 const TEXT_BYTES_MAX = 107;
-/** The longest one of version 2. Some proxies add a certificate's name, for example. */
+/** Maximum size of a version 2 header. Some proxies add TLVs, such as a certificate name. */
 const BINARY_BYTES_MAX = 4096;
 const BINARY_HEAD_BYTES = 16;
-/** In the byte after the signature: version 2, for a client. A proxy that speaks for itself has another value. */
+/** The byte after the signature for version 2 with the PROXY command. A proxy's own connections use LOCAL instead. */
 const FOR_CLIENT = 0x21;
 /** Length of an address by family: TCP over IPv4 and IPv6. */
 const ADDRESS_BYTES: ReadonlyMap<number, number> = new Map([[0x11, 4], [0x21, 16]]);
-/** Begins the IPv6 address that stands for one of IPv4. */
+/** Prefix of an IPv4-mapped IPv6 address. */
 const MAPPED_IPV4 = Uint8Array.of(0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff);
 const LF = 10;
-/** A proxy must begin within this time, milliseconds. */
+/** Timeout for receiving the header, in milliseconds. */
 const HEAD_TIMEOUT_MS = 10_000;
-/** Connections of proxies that have not begun yet. */
+/** Maximum number of proxy connections that have not sent their header yet. */
 const PENDING_MAX = 1024;
 
-/** The addresses of the proxies. */
+/** The address ranges of the trusted proxies. */
 export class TrustedProxies {
   readonly #list = new BlockList();
 
-  /** @param ranges Addresses, or networks such as `10.0.0.0/8`. @throws {RangeError} if one of them is neither. */
+  /** @param ranges IP addresses or CIDR ranges such as `10.0.0.0/8`. @throws {RangeError} if one is invalid. */
   constructor(ranges: readonly string[]) {
     for (const range of ranges) {
       const [, address, bits] = /^([^/]*)(?:\/(\d{1,3}))?$/.exec(range) ?? [];
       const version = isIP(address ?? "");
       const bitsMax = version === 6 ? 128 : 32;
       if (version === 0 || Number(bits ?? 0) > bitsMax) {
-        throw new RangeError(`${range} is neither an IP address nor a network such as 10.0.0.0/8`);
+        throw new RangeError(`${range} is not an IP address or a CIDR range such as 10.0.0.0/8`);
       }
       this.#list.addSubnet(address!, Number(bits ?? bitsMax), `ipv${version as 4 | 6}`);
     }
   }
 
-  /** Whether a connection from there is a proxy's. `host`: as in `Connection.remote`, without the port. */
+  /** Whether `host` is a trusted proxy. It has the format of `Connection.remote`, without the port. */
   has(host: string): boolean {
     const address = host.replace(/^\[|\]$/g, "");
     const version = isIP(address);
@@ -70,11 +71,11 @@ export class TrustedProxies {
   }
 }
 
-/** Gives the connections of proxies the addresses of the clients behind them. Other connections pass through. */
+/** Replaces the remote address of a proxy's connection with the client's. Other connections pass through. */
 export class ProxiedListener implements Listener {
   readonly #tcp: Listener;
   readonly #proxies: TrustedProxies;
-  /** Those whose proxy hasn't said yet whom it speaks for. */
+  /** Proxy connections whose header has not arrived yet. */
   readonly #pending = new PendingConnections(PENDING_MAX);
   readonly #ready: Connection[] = [];
   #accepting: Promise<void> | null = null;
@@ -90,7 +91,7 @@ export class ProxiedListener implements Listener {
     return this.#tcp.address;
   }
 
-  /** ⛔ Others are accepted while one proxy is slow. */
+  /** ⛔ Headers are read concurrently, so that a slow proxy does not block other connections. */
   async accept(): Promise<Connection | null> {
     while (this.#ready.length === 0) {
       if (this.#isClosed) return null;
@@ -114,7 +115,7 @@ export class ProxiedListener implements Listener {
     else this.#add(connection);
   }
 
-  /** ⛔ Each `accept` waits for {@link #wake}, too. If only proxies resolved it, all other connections would stay in memory. */
+  /** ⛔ Always resolves {@link #wake}. Every `accept` races on it, so an unresolved one would leak connections. */
   #add(connection: Connection): void {
     this.#ready.push(connection);
     this.#wakeUp();
@@ -131,7 +132,7 @@ export class ProxiedListener implements Listener {
     try {
       this.#add(await clientBehind(connection));
     } catch {
-      connection.close(); // the proxy has left
+      connection.close(); // the proxy has disconnected
     } finally {
       clearTimeout(timer);
       this.#pending.delete(connection);
@@ -140,19 +141,19 @@ export class ProxiedListener implements Listener {
 }
 
 /**
- * Reads what a proxy sends first, and returns the client's connection. If that isn't a whole head, the client gets all of it:
- * HTTP has another way to name the client, and the log says what nobody understands.
+ * Reads the PROXY header and returns the client's connection. Without a complete header, all bytes are passed through,
+ * because HTTP can identify the client with `X-Forwarded-For`, and the protocol layer logs anything unrecognized.
  */
 async function clientBehind(connection: Connection): Promise<Connection> {
   let head: Uint8Array = new Uint8Array(0);
-  /** Reads so many bytes at most. Returns false at the end. */
+  /** Reads up to `bytesMax` bytes. Returns false at the end of the stream. */
   const readMore = async (bytesMax: number) => {
     const more = new Uint8Array(bytesMax);
     const count = await connection.read(more);
     if (count !== null) head = concatBytes([head, more.subarray(0, count)]);
     return count !== null;
   };
-  // ⛔ No byte more than belongs to the head: a short request may be all that the client sends.
+  // ⛔ Never wait for bytes beyond the header, because the client may send only one small request.
   while (missingBytes(head) > 0 && await readMore(missingBytes(head)));
   const client = head[0] === TEXT_BEGIN[0] ? clientInText(head) : clientInBytes(head);
   return new ProxiedConnection(connection, {
@@ -161,7 +162,7 @@ async function clientBehind(connection: Connection): Promise<Connection> {
   });
 }
 
-/** How many bytes of a head are missing at least; 0: it is whole, or no head. */
+/** Returns the minimum number of missing header bytes, or 0 if the header is complete or this is not a header. */
 function missingBytes(head: Uint8Array): number {
   if (isPrefix(head, TEXT_BEGIN)) {
     const isWhole = head.at(-1) === LF || head.length >= TEXT_BYTES_MAX;
@@ -173,12 +174,12 @@ function missingBytes(head: Uint8Array): number {
   return length > BINARY_BYTES_MAX ? 0 : BINARY_HEAD_BYTES + length - head.length;
 }
 
-/** Whether one of them begins with the other. */
+/** Whether either array is a prefix of the other. */
 function isPrefix(head: Uint8Array, begin: Uint8Array): boolean {
   return begin.subarray(0, head.length).every((byte, i) => byte === head[i]);
 }
 
-/** Returns the client's address; nothing if the proxy doesn't know it; `null` if this is no whole head. */
+/** Parses a version 1 header. Returns the client's address, "" if it is unknown, or `null` for an invalid header. */
 function clientInText(head: Uint8Array): string | null {
   const text = new TextDecoder().decode(head);
   if (/^PROXY UNKNOWN( .*)?\r\n$/.test(text)) return "";
@@ -186,11 +187,11 @@ function clientInText(head: Uint8Array): string | null {
   return host && isIP(host) ? formatAddress({ host, port: Number(port) }) : null;
 }
 
-/** The same for version 2. */
+/** Like {@link clientInText}, for a version 2 header. */
 function clientInBytes(head: Uint8Array): string | null {
   if (head.length < BINARY_HEAD_BYTES || !isPrefix(head, SIGNATURE)) return null;
   const bytes = ADDRESS_BYTES.get(head[13]!);
-  // The proxy's own health check, or something else than TCP.
+  // The proxy's own health check, or a protocol other than TCP.
   if (head[12] !== FOR_CLIENT || bytes === undefined) return "";
   const addresses = head.subarray(BINARY_HEAD_BYTES);
   if (addresses.length < 2 * bytes + 4) return null;
@@ -200,10 +201,10 @@ function clientInBytes(head: Uint8Array): string | null {
 
 function hostIn(address: Uint8Array): string {
   if (address.length === 4) return address.join(".");
-  // ⛔ With hexadecimal digits, all of them would count as one network (`networkOf()`).
+  // ⛔ Use dotted notation. In hexadecimal, `networkOf()` would count all IPv4 clients as one network.
   if (isPrefix(address, MAPPED_IPV4)) return `::ffff:${address.subarray(12).join(".")}`;
   const groups = Array.from({ length: 8 }, (_, i) => address[2 * i]! * 256 + address[2 * i + 1]!);
-  // Written as the system does it: with `::` for zeros.
+  // Use the system's canonical form, with `::` for zeros.
   return new URL(`http://[${groups.map((group) => group.toString(16)).join(":")}]`)
     .hostname.slice(1, -1);
 }
@@ -212,7 +213,7 @@ function hostIn(address: Uint8Array): string {
 class ProxiedConnection implements Connection {
   readonly remote: string;
   readonly #below: Connection;
-  /** What was read already and is the client's. */
+  /** Client bytes that were consumed while checking for a header. */
   #begin: Uint8Array | null;
 
   constructor(below: Connection, { begin, remote }: { begin: Uint8Array | null; remote: string }) {

@@ -7,7 +7,7 @@ const SIGNATURE = [13, 10, 13, 10, 0, 13, 10, 81, 85, 73, 84, 10];
 const textOf = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 const bytesOf = (text: string) => new TextEncoder().encode(text);
 
-/** Sends `bytes`, in pieces of these lengths, and then nothing more. */
+/** A connection that delivers `bytes` in chunks of these lengths, and then stays idle. */
 function connectionFrom(remote: string, bytes: Uint8Array, pieces: number[] = []): Connection {
   let rest = bytes;
   return {
@@ -23,7 +23,7 @@ function connectionFrom(remote: string, bytes: Uint8Array, pieces: number[] = []
   };
 }
 
-/** It accepts these, and then waits forever. */
+/** A listener that accepts these connections, and then blocks forever. */
 function listenerOf(connections: Connection[]): Listener {
   return {
     address: { host: "n", port: 1 },
@@ -32,7 +32,7 @@ function listenerOf(connections: Connection[]): Listener {
   };
 }
 
-/** Who a node thinks it is connected with, and what comes after the head. */
+/** Returns the remote address that the node reports, and the bytes after the header. */
 async function seen(connection: Connection): Promise<[remote: string, rest: string]> {
   const proxies = new TrustedProxies(["10.0.0.0/8"]);
   const client = await new ProxiedListener(listenerOf([connection]), proxies).accept();
@@ -101,12 +101,12 @@ const HEADS: [head: Uint8Array, remote: string][] = [
       1,
       2,
       3,
-      4, // with a checksum behind
+      4, // followed by a checksum TLV
     ]),
     "[2001:db8::7]:4711",
   ],
   [
-    // IPv4 clients of a proxy that listens on both.
+    // IPv4 clients of a dual-stack proxy.
     binaryHead(0x21, [
       0,
       0,
@@ -151,7 +151,7 @@ const HEADS: [head: Uint8Array, remote: string][] = [
   [binaryHead(0x31, [1, 2, 3]), "10.0.0.1:5"],
 ];
 
-Deno.test("ProxiedListener takes the client's address from the head, however it arrives", async () => {
+Deno.test("ProxiedListener reads the client's address from the header, regardless of fragmentation", async () => {
   const pieces = fc.array(fc.integer({ min: 1, max: 20 }));
   await fc.assert(
     fc.asyncProperty(fc.constantFrom(...HEADS), pieces, async ([head, remote], pieces) => {
@@ -164,7 +164,7 @@ Deno.test("ProxiedListener takes the client's address from the head, however it 
   );
 });
 
-Deno.test("ProxiedListener believes nobody else, and leaves everything else as it is", async () => {
+Deno.test("ProxiedListener ignores headers from untrusted hosts, and passes other data through", async () => {
   for (const [head] of HEADS) {
     assert.deepEqual(await seen(connectionFrom("11.0.0.1:5", head)), ["11.0.0.1:5", textOf(head)]);
   }
@@ -182,7 +182,7 @@ Deno.test("ProxiedListener believes nobody else, and leaves everything else as i
   }
 });
 
-Deno.test("ProxiedListener accepts others while a proxy is silent", async () => {
+Deno.test("ProxiedListener accepts other connections while a proxy is idle", async () => {
   const silent = {
     ...connectionFrom("10.0.0.1:5", bytesOf("")),
     read: () => new Promise<null>(() => {}),
@@ -197,7 +197,7 @@ Deno.test("ProxiedListener accepts others while a proxy is silent", async () => 
   assert.equal(await listener.accept(), null);
 });
 
-Deno.test("ProxiedListener keeps nothing of connections that it has passed on", async () => {
+Deno.test("ProxiedListener does not leak accepted connections", async () => {
   const direct = connectionFrom("11.0.0.1:5", bytesOf(""));
   const listener = new ProxiedListener(
     { address: { host: "n", port: 1 }, accept: () => Promise.resolve(direct), close: () => {} },
@@ -206,10 +206,10 @@ Deno.test("ProxiedListener keeps nothing of connections that it has passed on", 
   const before = Deno.memoryUsage().heapUsed;
   for (let i = 0; i < 150_000; i++) await listener.accept();
   const keptBytes = Deno.memoryUsage().heapUsed - before;
-  assert.ok(keptBytes < 35e6, `${keptBytes} bytes`); // 47 MB or more with 300 bytes of each
+  assert.ok(keptBytes < 35e6, `${keptBytes} bytes`); // a leak of 300 bytes per connection gives 47 MB or more
 });
 
-Deno.test("TrustedProxies have addresses and networks, and refuse other texts", () => {
+Deno.test("TrustedProxies accepts addresses and CIDR ranges, and rejects other strings", () => {
   const proxies = new TrustedProxies(["10.0.0.0/8", "192.168.1.5", "fd00::/8"]);
   for (const host of ["10.255.0.1", "192.168.1.5", "[fd12::1]", "[::ffff:10.0.0.1]"]) {
     assert.ok(proxies.has(host), host);
@@ -218,6 +218,6 @@ Deno.test("TrustedProxies have addresses and networks, and refuse other texts", 
     assert.ok(!proxies.has(host), host);
   }
   for (const text of ["", "db1", "10.0.0.0/33", "10.0.0.0/x", "::/129"]) {
-    assert.throws(() => new TrustedProxies([text]), /is neither an IP address nor a network/);
+    assert.throws(() => new TrustedProxies([text]), /is not an IP address or a CIDR range/);
   }
 });

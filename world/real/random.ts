@@ -1,5 +1,5 @@
 /**
- * The machine's random source.
+ * The system's random number generator.
  *
  * @module
  */
@@ -7,11 +7,11 @@
 import { assertLocal } from "../assert.ts";
 import type { Random } from "../random.ts";
 
-/** How many numbers to get from the system at once. */
+/** Number of 32-bit words to fetch from the system in one call. */
 const POOL_WORDS = 1024;
 const TWO_POW_32 = 2 ** 32;
 
-/** {@link Random} with the system's cryptographic generator. */
+/** {@link Random} based on the system's cryptographic generator. */
 export class RealRandom implements Random {
   #pool = new Uint32Array(POOL_WORDS);
   #used = POOL_WORDS;
@@ -29,8 +29,7 @@ export class RealRandom implements Random {
       Number.isInteger(bound) && bound >= 1 && bound <= TWO_POW_32,
       `bound ${bound} is valid`,
     );
-    // 2^32 is not always a multiple of `bound`. Draw again in the incomplete last group, which would favour small
-    // values.
+    // Use rejection sampling to avoid modulo bias, since 2^32 is not always a multiple of `bound`.
     const limit = TWO_POW_32 - TWO_POW_32 % bound;
     let value = this.nextU32();
     while (value >= limit) value = this.nextU32();

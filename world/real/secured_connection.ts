@@ -1,9 +1,9 @@
 /**
- * Accepted connections under TLS, through `node:tls`.
+ * Server-side TLS connections, based on `node:tls`.
  *
- * We don't use `Deno.listenTls`: its connections stay open after `close()` until the other side has finished the
- * handshake and read everything, and they can't disable Nagle's algorithm. We don't listen with `node:net` either: once
- * the process has run out of file descriptors, its server silently stops accepting (Deno 2.9).
+ * `Deno.listenTls` is unsuitable: its connections stay open after `close()` until the peer has completed the handshake
+ * and read everything, and they cannot disable Nagle's algorithm. A `node:net` server is also unsuitable: it silently
+ * stops accepting once the process has run out of file descriptors (Deno 2.9).
  *
  * @module
  */
@@ -16,7 +16,7 @@ import { type Connection, isHttpRequest, isTlsHello, NetworkError } from "../net
 import type { HandshakeQueue } from "./handshake_queue.ts";
 import { SocketConnection } from "./socket_connection.ts";
 
-/** A connection is closed if its handshake takes longer, milliseconds. */
+/** Timeout for the TLS handshake, in milliseconds. */
 const HANDSHAKE_TIMEOUT_MS = 10_000;
 /**
  * Sizes of a read from the TCP connection. A read that fills the small buffer is followed by one with the large buffer,
@@ -24,40 +24,41 @@ const HANDSHAKE_TIMEOUT_MS = 10_000;
  */
 const READ_BYTES_MIN = 2 * 1024;
 const READ_BYTES_MAX = 64 * 1024;
-/** How many bytes of one connection may be received but not read, before we stop receiving. */
+/** Maximum unread bytes on a connection before it applies backpressure. */
 const UNREAD_BYTES_MAX = 16 * 1024;
-/** How many bytes `isTlsHello` needs to distinguish a ClientHello from a client's frame. */
+/** Number of bytes that `isTlsHello` needs to distinguish a ClientHello from a client frame. */
 const HELLO_BYTES_MIN = 6;
-/** A TLS record begins with its type, its version and, in the last two of these bytes, its length. */
+/** Size of a TLS record header: type, version, and the length in the last two bytes. */
 const RECORD_HEAD_BYTES = 5;
-/** A fatal alert, `unexpected_message`. It tells a peer without TLS that this port requires it (`isTlsAlert`). */
+/** A fatal `unexpected_message` alert. It signals to a plaintext peer that this port requires TLS (`isTlsAlert`). */
 const ALERT = Uint8Array.of(21, 3, 3, 0, 2, 2, 10);
-/** The same for people: a browser tries http:// first. */
-const USE_HTTPS = "This port uses TLS: begin the address with https://\n";
+/** The human-readable equivalent for browsers, which try http:// first. */
+const USE_HTTPS = "This port requires TLS: use https://\n";
 const HTTP_REJECTION = new TextEncoder().encode(
   "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nConnection: close\r\n" +
     `Content-Length: ${USE_HTTPS.length}\r\n\r\n${USE_HTTPS}`,
 );
 
-/** A process's certificate and key, in PEM. */
+/** A process's certificate and private key, in PEM format. */
 export interface TlsIdentity {
-  /** Followed by the intermediate certificates. */
+  /** The leaf certificate, followed by any intermediate certificates. */
   certificate: string;
   /** The certificate's private key. */
   key: string;
 }
 
 /**
- * Creates the context for all {@link SecuredConnection}s. @throws if certificate or key is invalid, or they don't
- * match.
+ * Creates the context for all {@link SecuredConnection}s.
+ *
+ * @throws if the certificate or key is invalid, or if they do not match.
  */
 export function secureContextOf({ certificate: cert, key }: TlsIdentity): SecureContext {
-  // createSecureContext() accepts anything, and only clients would notice the error. This checks certificate and key.
+  // Validate the certificate and key here. createSecureContext() accepts anything, and only clients would get errors.
   Deno.listenTls({ hostname: "127.0.0.1", port: 0, cert, key }).close();
   return createSecureContext({ cert, key });
 }
 
-/** How an accepted connection is secured. */
+/** Options of {@link SecuredConnection}. */
 export interface SecuredOptions {
   secureContext: SecureContext;
   queue: HandshakeQueue;
@@ -66,7 +67,7 @@ export interface SecuredOptions {
   handshakeTimeoutMs?: number;
 }
 
-/** An accepted connection under TLS. The handshake starts automatically, and reads and writes wait for it. */
+/** An accepted TLS connection. The handshake starts automatically, and reads and writes wait for it. */
 export class SecuredConnection implements Connection {
   readonly remote: string;
   readonly #below: Connection;
@@ -80,7 +81,7 @@ export class SecuredConnection implements Connection {
     this.remote = below.remote;
     this.#below = below;
     this.#queue = options.queue;
-    this.#handshake = this.#shake(options);
+    this.#handshake = this.#performHandshake(options);
     this.#handshake.catch(() => {}); // read() and write() report it
   }
 
@@ -92,7 +93,7 @@ export class SecuredConnection implements Connection {
   async write(bytes: Uint8Array): Promise<void> {
     const socket = this.#socket ?? await this.#handshake;
     if (socket !== null) return await socket.write(bytes);
-    throw new NetworkError("Other", `Connection with ${this.remote} broke: it is closed.`);
+    throw new NetworkError("Other", `Connection with ${this.remote} failed: it is closed.`);
   }
 
   close(): void {
@@ -102,8 +103,8 @@ export class SecuredConnection implements Connection {
     else this.#below.close();
   }
 
-  /** Resolves when TLS has the client's first bytes, or with `null` if the connection was closed before that. */
-  async #shake(options: SecuredOptions): Promise<SocketConnection | null> {
+  /** Resolves once TLS has processed the ClientHello, or with `null` if the connection was closed before that. */
+  async #performHandshake(options: SecuredOptions): Promise<SocketConnection | null> {
     const { onSettled, handshakeTimeoutMs = HANDSHAKE_TIMEOUT_MS } = options;
     const timer = setTimeout(() => this.close(), handshakeTimeoutMs);
     const settle = () => {
@@ -111,16 +112,16 @@ export class SecuredConnection implements Connection {
       onSettled?.();
     };
     try {
-      // TLS starts only after the client's hello, so a silent client is cheap.
+      // Start TLS only after the ClientHello has arrived, so that an idle client is cheap.
       const hello = await readHello(this.#below);
       const isDone = hello !== null && await this.#queue.run(this, async () => {
-        const answered = this.#begin(hello, options.secureContext);
+        const responded = this.#begin(hello, options.secureContext);
         this.#tls!.once("secure", () => {
           this.#isSecure = true;
           settle();
         });
         this.#tls!.once("close", settle);
-        await answered;
+        await responded;
       });
       if (!isDone) settle();
       return this.#socket;
@@ -131,7 +132,7 @@ export class SecuredConnection implements Connection {
     }
   }
 
-  /** Resolves when the hello is answered or the connection has failed. Then the expensive part is over. */
+  /** Resolves after the expensive part of the handshake: when the server's response is written, or on failure. */
   #begin(hello: Uint8Array, secureContext: SecureContext): Promise<void> {
     return new Promise((resolve) => {
       const stream = streamOf(this.#below, {
@@ -150,16 +151,16 @@ export class SecuredConnection implements Connection {
 }
 
 /**
- * Resolves when the socket is not paused. Without this, TLS would read into memory without a limit while it is paused.
+ * Resolves when the socket is not paused. Otherwise TLS would buffer without limit while it is paused.
  */
 async function resumed(socket: Socket): Promise<void> {
   if (socket.isPaused()) await new Promise((resolve) => socket.once("resume", resolve));
 }
 
 /**
- * A Node stream over the connection.
+ * Wraps the connection in a Node.js stream.
  *
- * @param above `hello` are bytes that were already read. `isWanted` resolves when more may be read.
+ * @param above `hello` holds the bytes that were already read. `isWanted` resolves when more may be read.
  */
 function streamOf(
   connection: Connection,
@@ -201,8 +202,8 @@ function streamOf(
 }
 
 /**
- * The client's hello, or `null` if it has disconnected. ⛔ All of it: a client that sends half of its hello would take a
- * turn in the queue, and hold up all other handshakes.
+ * Reads the ClientHello, or returns `null` if the client disconnects. ⛔ It waits for the complete record. Otherwise a
+ * client that sends a partial one would occupy the handshake queue and delay all other handshakes.
  *
  * @throws {NetworkError} if it is not TLS.
  */
@@ -216,15 +217,15 @@ async function readHello(connection: Connection): Promise<Uint8Array | null> {
     if (filled < HELLO_BYTES_MIN) continue;
     if (!isTlsHello(space)) return await rejectPlaintext(connection, space);
     neededBytes = RECORD_HEAD_BYTES + space.readUInt16BE(RECORD_HEAD_BYTES - 2);
-    // Only as much memory as the client has sent bytes, whatever length it says.
+    // Grow the buffer only as bytes arrive, regardless of the declared length.
     if (filled === space.length) space = Buffer.concat([space], 2 * filled);
   }
   return space.subarray(0, filled);
 }
 
-/** Answers in place of TLS, which would take the frame for a long record and wait for the rest. */
+/** Responds directly, because TLS would interpret the frame as a large record and wait for the remainder. */
 async function rejectPlaintext(connection: Connection, first: Uint8Array): Promise<never> {
   await connection.write(isHttpRequest(first) ? HTTP_REJECTION : ALERT);
-  const reason = "the other side does not speak TLS";
-  throw new NetworkError("NoTls", `Connection with ${connection.remote} broke: ${reason}.`);
+  const reason = "the peer does not use TLS";
+  throw new NetworkError("NoTls", `Connection with ${connection.remote} failed: ${reason}.`);
 }

@@ -36,7 +36,7 @@ async function readAll(connection: Pick<Connection, "read">): Promise<Uint8Array
   return all.subarray(0, filled);
 }
 
-/** What a client sends to a server that never answers, before it gives up. A busy machine needs more time for that. */
+/** Captures what a client sends to an unresponsive server before it times out. A busy host needs a longer timeout. */
 async function helloOf(network: RealNetwork): Promise<Uint8Array> {
   const silent = await new RealNetwork().listen(LOCAL);
   let hello = new Uint8Array(0);
@@ -59,8 +59,8 @@ async function helloOf(network: RealNetwork): Promise<Uint8Array> {
   return hello;
 }
 
-test("RealNetwork under TLS carries bytes both ways and then the end", async () => {
-  // This takes so long that a slow machine would miss the time limit of the handshake.
+test("RealNetwork with TLS transfers bytes in both directions, followed by EOF", async () => {
+  // This is slow enough that a slow host would exceed the handshake timeout.
   const large = new Uint8Array(LARGE_BYTES).map((_, i) => i % 251);
   await withTls(async (network) => {
     const listener = await network.listen(LOCAL);
@@ -80,7 +80,7 @@ test("RealNetwork under TLS carries bytes both ways and then the end", async () 
   });
 });
 
-test("RealNetwork under TLS completes an empty write", async () => {
+test("RealNetwork with TLS completes an empty write", async () => {
   await withTls(async (network) => {
     const listener = await network.listen(LOCAL);
     const accepting = listener.accept();
@@ -99,7 +99,7 @@ test("RealNetwork under TLS completes an empty write", async () => {
   });
 });
 
-test("RealNetwork under TLS can close a connection whose client never starts the handshake", async () => {
+test("RealNetwork with TLS can close a connection whose client never starts the handshake", async () => {
   await withTls(async (network) => {
     const listener = await network.listen(LOCAL);
     using stranger = await Deno.connect({ hostname: LOCAL.host, port: listener.address.port });
@@ -112,13 +112,13 @@ test("RealNetwork under TLS can close a connection whose client never starts the
   });
 });
 
-test("RealNetwork.connect() under TLS gives up if the server never answers the handshake", async () => {
+test("RealNetwork.connect() with TLS times out if the server never responds to the handshake", async () => {
   await withTls(async (network) => {
     assert.ok((await helloOf(network)).length > 0);
   });
 });
 
-test("RealNetwork under TLS can close a connection whose client does not read", async () => {
+test("RealNetwork with TLS can close a connection whose client does not read", async () => {
   await withTls(async (network) => {
     const listener = await network.listen(LOCAL);
     const accepting = listener.accept();
@@ -134,7 +134,7 @@ test("RealNetwork under TLS can close a connection whose client does not read", 
   });
 });
 
-test("RealNetwork under TLS makes the sender wait until its bytes are read", async () => {
+test("RealNetwork with TLS applies backpressure to the sender", async () => {
   await withTls(async (network) => {
     const listener = await network.listen(LOCAL);
     const accepting = listener.accept();
@@ -166,7 +166,7 @@ test("SecuredConnection closes the connection after the handshake timeout", asyn
   });
 });
 
-test("RealNetwork under TLS answers plain TCP with an alert", async () => {
+test("RealNetwork with TLS responds to plaintext with an alert", async () => {
   await withTls(async (network) => {
     const listener = await network.listen(LOCAL);
     // Their lengths are 8 and 22. 22 is also the first byte of a TLS handshake record.
@@ -174,7 +174,7 @@ test("RealNetwork under TLS answers plain TCP with an alert", async () => {
       const plain = await new RealNetwork().connect(listener.address, SOON);
       await plain.write(Uint8Array.of(text.length, 0, 0, 0, ...new TextEncoder().encode(text)));
       const server = (await listener.accept())!;
-      await assert.rejects(server.read(new Uint8Array(1)), /does not speak TLS/);
+      await assert.rejects(server.read(new Uint8Array(1)), /does not use TLS/);
       assert.ok(isTlsAlert(await readAll(plain)));
       plain.close();
     }
@@ -182,24 +182,24 @@ test("RealNetwork under TLS answers plain TCP with an alert", async () => {
   });
 });
 
-test("RealNetwork under TLS tells a browser without TLS to use it", async () => {
+test("RealNetwork with TLS responds to plain HTTP with a hint to use HTTPS", async () => {
   await withTls(async (network) => {
     const listener = await network.listen(LOCAL);
     const { host, port } = listener.address;
     const refusing = listener.accept().then((server) =>
-      assert.rejects(server!.read(new Uint8Array(1)), /does not speak TLS/)
+      assert.rejects(server!.read(new Uint8Array(1)), /does not use TLS/)
     );
     const response = await fetch(`http://${host}:${port}/`);
     assert.deepEqual([response.status, await response.text()], [
       400,
-      "This port uses TLS: begin the address with https://\n",
+      "This port requires TLS: use https://\n",
     ]);
     await refusing;
     listener.close();
   });
 });
 
-test("RealNetwork.listen() refuses a key that does not match the certificate", async () => {
+test("RealNetwork.listen() rejects a key that does not match the certificate", async () => {
   await withTls(async (_network, { certificate }) => {
     await withTls(async (_other, { key }) => {
       const mixed = new RealNetwork({ identity: { certificate, key }, authorities: [] });
@@ -208,12 +208,12 @@ test("RealNetwork.listen() refuses a key that does not match the certificate", a
   });
 });
 
-test("RealNetwork.connect() says what may be wrong with a certificate", async () => {
+test("RealNetwork.connect() explains a certificate error", async () => {
   await withTls(async (network) => {
     await withTls(async (stranger) => {
       const listener = await network.listen(LOCAL);
       const accepting = listener.accept();
-      const why = /its certificate has expired, or is not from an authority that is trusted here/;
+      const why = /certificate has expired or is not signed by a trusted CA/;
       await assert.rejects(stranger.connect(listener.address, SOON), why);
       (await accepting)!.close();
       listener.close();
@@ -221,14 +221,14 @@ test("RealNetwork.connect() says what may be wrong with a certificate", async ()
   });
 });
 
-test("RealNetwork under TLS serves an open connection during a flood of unfinished handshakes", async () => {
+test("RealNetwork with TLS serves an established connection during a flood of incomplete handshakes", async () => {
   await withTls(async (network) => {
     const hello = await helloOf(network);
     const listener = await network.listen(LOCAL);
     const echo = async (server: Connection) => {
       const byte = new Uint8Array(1);
       while (await server.read(byte).catch(() => null) !== null) {
-        await server.write(byte).catch(() => {}); // the client may have it, and be closed already
+        await server.write(byte).catch(() => {}); // the client may already have received it and closed
       }
     };
     (async () => {
@@ -249,7 +249,7 @@ test("RealNetwork under TLS serves an open connection during a flood of unfinish
   });
 });
 
-test("RealNetwork under TLS finishes other handshakes while a client has sent only half of its hello", async () => {
+test("RealNetwork with TLS completes other handshakes while a client has sent a partial ClientHello", async () => {
   await withTls(async (network) => {
     const hello = await helloOf(network);
     const listener = await network.listen(LOCAL);
@@ -264,11 +264,11 @@ test("RealNetwork under TLS finishes other handshakes while a client has sent on
   });
 });
 
-test("SecuredConnection reads a hello that is longer than its first buffer, and comes in pieces", async () => {
+test("SecuredConnection reads a fragmented ClientHello that exceeds its initial buffer", async () => {
   await withTls(async (network) => {
     const listener = await network.listen(LOCAL);
     const client = await Deno.connect({ port: listener.address.port });
-    // Not a valid hello, but a complete record: TLS answers it with an alert, or closes.
+    // An invalid ClientHello in a complete record. TLS responds with an alert, or closes the connection.
     const record = new Uint8Array(5 + 5000);
     record.set([22, 3, 1, 5000 >> 8, 5000 & 255, 1]);
     for (const [start, end] of [[0, 3], [3, 100], [100, 3000], [3000, record.length]] as const) {
@@ -283,7 +283,7 @@ test("SecuredConnection reads a hello that is longer than its first buffer, and 
   });
 });
 
-test("A plain connection of a network with TLS needs no handshake, and sends nothing", () =>
+test("A plain connection on a TLS network needs no handshake, and sends nothing", () =>
   withTls(async (network) => {
     const silent = await new RealNetwork().listen(LOCAL);
     (await network.connect(silent.address, { timeoutMs: 60_000, isPlain: true })).close();

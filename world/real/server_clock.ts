@@ -1,47 +1,46 @@
 /**
- * The clock of a process that is busy for long periods, but must still handle I/O quickly.
+ * A clock that keeps I/O latency low in a process that is busy for long periods.
  *
- * While a program always has a task ready, Deno polls for I/O only once in 61 rounds of its event loop
- * (`event_interval` of tokio's runtime). For a busy node, 61 rounds take a tenth of a second. Deno polls immediately
- * when no task is ready, so this clock regularly holds back its tasks and waits for a socket of its own. A node that has
- * a reactor needs no such help (`ffi/reactor.ts`).
+ * While a task is always ready, Deno polls for I/O only once per 61 event loop iterations (tokio's `event_interval`).
+ * On a busy node, that is about 100 ms. Deno polls immediately when no task is ready, so this clock periodically defers
+ * its tasks and waits on a loopback socket. A node with a reactor does not need this (`ffi/reactor.ts`).
  *
  * @module
  */
 
 import { RealClock } from "./clock.ts";
 
-/** How long the process may work between two polls for I/O, milliseconds. */
+/** Maximum work between two I/O polls, in milliseconds. */
 const WORK_MS = 2;
 
-/** A look at the socket takes less than a millisecond. After so long, something keeps its bytes back, milliseconds. */
-const LOOK_MS_MAX = 200;
-/** Then the clock uses timers for so long, milliseconds. */
+/** Timeout for the loopback round trip, in milliseconds. It normally takes less than 1 ms. */
+const POLL_TIMEOUT_MS = 200;
+/** Duration of the fallback to timers after that timeout, in milliseconds. */
 const TIMERS_MS = 60_000;
 
-/** Both ends of a connection within this process. */
+/** Both ends of the loopback connection. */
 interface Pair {
   near: Deno.TcpConn;
   far: Deno.TcpConn;
 }
 
-/** {@link RealClock} for a server. However busy it is, `soon` runs its task after the I/O that is waiting. */
+/** {@link RealClock} for a server. Even under load, `soon` runs its task after pending I/O. */
 export class ServerClock extends RealClock {
   readonly #connect: () => Promise<Pair>;
   #pair: Promise<Pair> | null = null;
-  /** Until then the socket isn't used. */
+  /** Until this time, timers are used instead of the socket. */
   #timersUntilMs = -Infinity;
   readonly #byte = new Uint8Array(1);
   /** Tasks that wait for the current poll. `null` if no poll is running. */
   #held: (() => void)[] | null = null;
-  /** How long the process has worked since the last poll, without the current round of the event loop. */
+  /** Time spent working since the last poll, excluding the current event loop iteration. */
   #workedMs = 0;
-  /** When this round began. `null`: we don't measure, since the process may be idle. */
+  /** Start of the current iteration, or `null` while the process may be idle and no time is measured. */
   #roundStartMs: number | null = null;
-  /** `soon` was called in this round. */
+  /** Whether `soon` was called in this iteration. */
   #isBusy = false;
 
-  /** @param connect Replaces the connection within this process, for tests. */
+  /** @param connect Replaces the loopback connection in tests. */
   constructor(connect: () => Promise<Pair> = connectPair) {
     super();
     this.#connect = connect;
@@ -57,10 +56,10 @@ export class ServerClock extends RealClock {
     }
     if (this.#workedMs + nowMs - this.#roundStartMs < WORK_MS) return super.soon(task);
     this.#held = [task];
-    this.#look();
+    this.#poll();
   }
 
-  /** While this task is scheduled, the process never waits for I/O. So the whole round counts as work. */
+  /** While this task is scheduled, the process never waits for I/O, so the entire iteration counts as work. */
   readonly #endRound = (): void => {
     const nowMs = this.nowMs();
     this.#workedMs += nowMs - this.#roundStartMs!;
@@ -69,9 +68,9 @@ export class ServerClock extends RealClock {
     this.#isBusy = false;
   };
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const isSeen = this.nowMs() >= this.#timersUntilMs && await this.#pollSocket();
-    // A timer makes the runtime poll as well, but takes a millisecond or two.
+    // A timer also makes the runtime poll, but takes 1 to 2 ms.
     if (!isSeen) await new Promise<void>((resolve) => this.after(1, resolve));
     const held = this.#held!;
     this.#held = null;
@@ -80,7 +79,7 @@ export class ServerClock extends RealClock {
   }
 
   /**
-   * Sends a byte to this process, and waits for it. Returns false if that failed, for instance because no file
+   * Sends a byte over the loopback connection and waits for it. Returns false on failure, for example if no file
    * descriptors are left.
    */
   async #pollSocket(): Promise<boolean> {
@@ -88,10 +87,10 @@ export class ServerClock extends RealClock {
     const seen = pair.then(({ near, far }) =>
       Promise.all([far.read(this.#byte), near.write(this.#byte)])
     ).then(() => true, () => false);
-    // ⛔ All tasks of the process wait for this. A firewall may drop what comes from this machine, without an error.
+    // ⛔ A timeout is essential, because all tasks wait for this and a firewall may silently drop loopback traffic.
     const { promise: late, resolve } = Promise.withResolvers<null>();
-    // The second timer is for a process that was itself busy or suspended for so long: it sees the byte before.
-    const timer = this.after(LOOK_MS_MAX, () => this.after(1, () => resolve(null)));
+    // The second timer lets a process that was itself busy or paused read the byte before the timeout fires.
+    const timer = this.after(POLL_TIMEOUT_MS, () => this.after(1, () => resolve(null)));
     const isSeen = await Promise.race([seen, late]);
     timer.cancel();
     if (isSeen === null) this.#timersUntilMs = this.nowMs() + TIMERS_MS;

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { ServerClock } from "./server_clock.ts";
 
-/** How long the process works in each round of its event loop, milliseconds. */
+/** Work per event loop iteration, in milliseconds. */
 const WORK_MS = 1;
-/** A busy runtime polls for I/O once in this many rounds. */
+/** A busy runtime polls for I/O once per this number of iterations. */
 const ROUNDS_UNTIL_LOOK = 61;
 const READS = 10;
 
-Deno.test("ServerClock.soon() runs tasks after waiting I/O, however busy the process is", async () => {
+Deno.test("ServerClock.soon() runs tasks after pending I/O, even under load", async () => {
   const clock = new ServerClock();
   const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const client = await Deno.connect({ hostname: "127.0.0.1", port: listener.addr.port });
@@ -31,7 +31,7 @@ Deno.test("ServerClock.soon() runs tasks after waiting I/O, however busy the pro
   for (const one of [listener, client, server]) one.close();
 });
 
-Deno.test("ServerClock.soon() runs tasks although a firewall drops the clock's own connection", async () => {
+Deno.test("ServerClock.soon() runs tasks even if a firewall drops loopback traffic", async () => {
   const clock = new ServerClock(() => new Promise(() => {}));
   const startMs = clock.nowMs();
   for (let round = 0; round < 100; round++) {

@@ -1,5 +1,5 @@
 /**
- * Byte streams over sockets of `node:net` and `node:tls`, which exist in Deno and in Node.
+ * Connections over `node:net` and `node:tls` sockets, which work in both Deno and Node.js.
  *
  * @module
  */
@@ -9,18 +9,18 @@ import { connect as connectTls } from "node:tls";
 import { type Address, type Connection, formatAddress, NetworkError } from "../network.ts";
 
 /**
- * After this time without a byte, the system probes whether the other side still exists; milliseconds. Load balancers and
- * firewalls drop a connection that is idle for a few minutes, and a machine that loses power never closes its connections.
+ * Idle time before TCP keepalive probes start, in milliseconds. Load balancers and firewalls drop connections that are
+ * idle for a few minutes, and a host that loses power never closes its connections.
  */
 export const KEEP_ALIVE_MS = 60_000;
-/** How long a closed connection may take to send its remaining bytes, milliseconds. */
+/** Maximum time for a closed connection to flush its remaining bytes, in milliseconds. */
 const CLOSE_TIMEOUT_MS = 1_000;
 
-/** The cause may be a node without TLS, a node that has too many connections, or a proxy without a node behind it. */
+/** Possible causes are a node without TLS, a node at its connection limit, or a proxy without a backend. */
 const CLOSED_EARLY =
-  "the other side closed the connection during the TLS handshake. Is a node with TLS running there?";
+  "the peer closed the connection during the TLS handshake. Is a node with TLS running there?";
 
-/** What OpenSSL calls a certificate whose authority it doesn't know. */
+/** OpenSSL's error codes for a certificate from an unknown authority. */
 const UNTRUSTED: ReadonlySet<string> = new Set([
   "DEPTH_ZERO_SELF_SIGNED_CERT",
   "SELF_SIGNED_CERT_IN_CHAIN",
@@ -28,17 +28,17 @@ const UNTRUSTED: ReadonlySet<string> = new Set([
   "UNABLE_TO_VERIFY_LEAF_SIGNATURE",
 ]);
 
-/** How to connect. */
+/** Options of {@link connectSocket}. */
 export interface SocketOptions {
-  /** Limit for connecting, including the TLS handshake, milliseconds. */
+  /** Timeout for connecting, including the TLS handshake, in milliseconds. */
   timeoutMs: number;
-  /** How many bytes may be received but not read, before we stop receiving. */
+  /** Maximum unread bytes before the connection applies backpressure. */
   unreadBytesMax: number;
-  /** With TLS: the trusted authorities in PEM. If empty, the runtime's public ones. `null`: no TLS. */
+  /** Trusted CA certificates in PEM format. If empty, the public CAs are trusted. `null` disables TLS. */
   authorities: readonly string[] | null;
 }
 
-/** @throws {NetworkError} also if the server's certificate is not trusted, or is for another host. */
+/** @throws {NetworkError} on any failure, including an untrusted certificate or a host name mismatch. */
 export function connectSocket(address: Address, options: SocketOptions): Promise<Connection> {
   const { timeoutMs, unreadBytesMax, authorities } = options;
   const action = `Can't connect to ${formatAddress(address)}`;
@@ -49,7 +49,7 @@ export function connectSocket(address: Address, options: SocketOptions): Promise
     const timer = setTimeout(() => {
       below.destroy();
       socket.destroy();
-      reject(new NetworkError("Timeout", `${action}: no answer within ${timeoutMs} ms.`));
+      reject(new NetworkError("Timeout", `${action}: timed out after ${timeoutMs} ms.`));
     }, timeoutMs);
     const fail = (error: Error) => {
       clearTimeout(timer);
@@ -79,7 +79,7 @@ function securedSocket(below: Socket, host: string, authorities: readonly string
 export class SocketConnection implements Connection {
   readonly remote: string;
   readonly #socket: Socket;
-  /** With TLS: the TCP socket below. */
+  /** The underlying TCP socket of a TLS connection. */
   readonly #below: Socket | null;
   readonly #unreadBytesMax: number;
   #chunks: Uint8Array[] = [];
@@ -88,7 +88,7 @@ export class SocketConnection implements Connection {
   #isEnded = false;
   #wakeReader: (() => void) | null = null;
 
-  /** @param options `below`: the TCP socket below a TLS socket. */
+  /** @param options `below` is the underlying TCP socket of a TLS socket. */
   constructor(
     socket: Socket,
     options: { remote: string; unreadBytesMax: number; below?: Socket },
@@ -105,7 +105,7 @@ export class SocketConnection implements Connection {
       this.#wake();
     });
     socket.on("error", (error) => {
-      this.#failure = networkErrorOf(error, `Connection with ${remote} broke`);
+      this.#failure = networkErrorOf(error, `Connection with ${remote} failed`);
       this.#wake();
     });
     for (const event of ["end", "close"]) {
@@ -133,11 +133,11 @@ export class SocketConnection implements Connection {
   }
 
   write(bytes: Uint8Array): Promise<void> {
-    // Deno's TLS socket never calls back after an empty write (2.9). `node:http` ends each response with one.
+    // Deno's TLS socket never calls back after an empty write (2.9), and `node:http` ends each response with one.
     if (bytes.length === 0) return Promise.resolve();
     return new Promise((resolve, reject) => {
       this.#socket.write(bytes, (error) => {
-        if (error) reject(networkErrorOf(error, `Connection with ${this.remote} broke`));
+        if (error) reject(networkErrorOf(error, `Connection with ${this.remote} failed`));
         else resolve();
       });
     });
@@ -152,7 +152,7 @@ export class SocketConnection implements Connection {
     this.#socket.destroySoon();
   }
 
-  /** Deno's TLS socket reads on into memory while it is paused, so the TCP socket below must stop as well. */
+  /** Deno's TLS socket keeps buffering input while it is paused, so the underlying TCP socket must stop too. */
   #pause(): void {
     this.#socket.pause();
     if (this.#below !== null) handleOf(this.#below)?.readStop();
@@ -170,16 +170,16 @@ export class SocketConnection implements Connection {
 }
 
 /**
- * The handle can stop reading. `pause()` on a TCP socket below TLS does nothing, since TLS reads through the handle.
+ * Returns the low-level handle. TLS reads through it directly, so `pause()` on the underlying TCP socket has no effect.
  */
 function handleOf(socket: Socket): { readStop(): void; readStart(): void } | null {
   return (socket as Socket & { _handle: ReturnType<typeof handleOf> })._handle;
 }
 
-/** Converts a socket's error. */
+/** Converts a socket error to a `NetworkError`. */
 function networkErrorOf(error: NodeJS.ErrnoException, action: string): NetworkError {
-  if (error instanceof NetworkError) return error; // from below TLS
-  // A name with several addresses has an error for each.
+  if (error instanceof NetworkError) return error; // from the underlying connection
+  // A host name with several addresses yields one error per address.
   const all: NodeJS.ErrnoException[] = error instanceof AggregateError ? error.errors : [];
   const [code, reason] = reasonOf(all.find(({ code }) => code !== "ECONNREFUSED") ?? error);
   const end = /[.?]$/.test(reason) ? "" : ".";
@@ -189,15 +189,15 @@ function networkErrorOf(error: NodeJS.ErrnoException, action: string): NetworkEr
 function reasonOf({ code, message }: NodeJS.ErrnoException): [NetworkError["code"], string] {
   switch (code) {
     case "ECONNREFUSED":
-      return ["Refused", "connection refused: nothing listens there"];
+      return ["Refused", "connection refused"];
     case "ENOTFOUND":
-      return ["AddressNotAvailable", "the host name is unknown"];
+      return ["AddressNotAvailable", "unknown host"];
     case "ERR_SSL_WRONG_VERSION_NUMBER":
-      return ["Other", "the other side does not speak TLS"];
+      return ["Other", "the peer does not use TLS"];
   }
   if (UNTRUSTED.has(code ?? "")) {
-    // Deno has the same code for both.
-    const why = "its certificate has expired, or is not from an authority that is trusted here";
+    // Deno reports the same code for both cases.
+    const why = "the peer's certificate has expired or is not signed by a trusted CA";
     return ["Other", `${why} (${code})`];
   }
   if (message.includes("before secure TLS connection")) return ["Other", CLOSED_EARLY];

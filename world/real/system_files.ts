@@ -1,10 +1,10 @@
 /**
- * Reads the small files in which the system describes itself, such as those in `/proc`.
+ * Reads small system information files, such as those in `/proc`.
  *
  * @module
  */
 
-/** Returns `null` if the file is missing, or may not be read. */
+/** Returns the file's text, or `null` if it is missing or unreadable. */
 export function readTextOrNull(path: string): string | null {
   try {
     return Deno.readTextFileSync(path);

@@ -1,5 +1,5 @@
 /**
- * TCP through the runtime's own operations.
+ * TCP based on Deno's built-in sockets.
  *
  * @module
  */
@@ -36,14 +36,14 @@ export class TcpNetwork implements Network {
     try {
       return new RuntimeConnection(
         await connect().catch((error) => {
-          // A listener that is just closing resets it. That is no refusal, but the next attempt tells.
+          // A listener that is closing resets the connection. Retry once to find out whether the port is closed.
           if (error instanceof Deno.errors.ConnectionReset) return connect();
           throw error;
         }),
       );
     } catch (error) {
       if (deadline.signal.aborted) {
-        throw new NetworkError("Timeout", `${action}: no answer within ${options.timeoutMs} ms.`, {
+        throw new NetworkError("Timeout", `${action}: timed out after ${options.timeoutMs} ms.`, {
           cause: error,
         });
       }
@@ -54,7 +54,7 @@ export class TcpNetwork implements Network {
   }
 }
 
-/** {@link Listener} over one of the runtime, for TCP or a Unix socket. */
+/** Adapts a Deno TCP or Unix listener to {@link Listener}. */
 export class RuntimeListener implements Listener {
   readonly address: Address;
   readonly #listener: Deno.TcpListener | Deno.UnixListener;
@@ -71,10 +71,10 @@ export class RuntimeListener implements Listener {
       } catch (error) {
         if (error instanceof Deno.errors.BadResource) return null;
         if (error instanceof Deno.errors.Interrupted) return null;
-        // The client closed the connection before we accepted it. The listener is fine.
+        // The client closed the connection before it was accepted. The listener is still usable.
         if (error instanceof Deno.errors.ConnectionAborted) continue;
         if (error instanceof Deno.errors.ConnectionReset) continue;
-        if (error instanceof Deno.errors.NotConnected) continue; // its remote address is gone, too
+        if (error instanceof Deno.errors.NotConnected) continue; // the remote address is unavailable
         throw networkErrorFrom(error, `Can't accept on ${formatAddress(this.address)}`);
       }
     }
@@ -89,7 +89,7 @@ export class RuntimeListener implements Listener {
   }
 }
 
-/** {@link Connection} over one of the runtime. The other side of a Unix socket is called `unix:0`. */
+/** Adapts a Deno connection to {@link Connection}. The remote address of a Unix socket is `unix:0`. */
 export class RuntimeConnection implements Connection {
   readonly remote: string;
   #conn: Deno.Conn;
@@ -107,7 +107,7 @@ export class RuntimeConnection implements Connection {
       conn.setNoDelay(true);
       conn.setKeepAlive(true); // a peer that lost power or its network never closes the connection
     } catch {
-      // The other side has already closed the connection. The first read will report it.
+      // The peer has already closed the connection. The first read will report it.
     }
   }
 
@@ -117,7 +117,7 @@ export class RuntimeConnection implements Connection {
       return await this.#conn.read(into);
     } catch (error) {
       if (this.#closed) return null;
-      throw networkErrorFrom(error, `Connection with ${this.remote} broke`);
+      throw networkErrorFrom(error, `Connection with ${this.remote} failed`);
     }
   }
 
@@ -126,7 +126,7 @@ export class RuntimeConnection implements Connection {
       let written = await this.#conn.write(bytes);
       while (written < bytes.length) written += await this.#conn.write(bytes.subarray(written));
     } catch (error) {
-      throw networkErrorFrom(error, `Connection with ${this.remote} broke`);
+      throw networkErrorFrom(error, `Connection with ${this.remote} failed`);
     }
   }
 
@@ -136,12 +136,12 @@ export class RuntimeConnection implements Connection {
     try {
       this.#conn.close();
     } catch {
-      // The system has already closed it.
+      // The socket is already closed.
     }
   }
 }
 
-/** Converts an error of the runtime. */
+/** Converts a Deno error to a `NetworkError`. */
 export function networkErrorFrom(error: unknown, action: string): NetworkError {
   const options = { cause: error };
   const { errors } = Deno;
@@ -155,11 +155,11 @@ export function networkErrorFrom(error: unknown, action: string): NetworkError {
     return networkErrorOf("Refused", action, options);
   }
   if (error instanceof errors.TimedOut) {
-    return new NetworkError("Timeout", `${action}: no answer.`, options);
+    return new NetworkError("Timeout", `${action}: timed out.`, options);
   }
   const reason = errorMessage(error);
   if (reason.includes("lookup address information")) {
-    return new NetworkError("AddressNotAvailable", `${action}: the host name is unknown.`, options);
+    return new NetworkError("AddressNotAvailable", `${action}: unknown host.`, options);
   }
   return new NetworkError("Other", `${action}: ${reason.replace(/\.$/, "")}.`, options);
 }

@@ -9,16 +9,16 @@ import type { Connection, Listener } from "../network.ts";
 import { PinnedFolder } from "./pinned_path.ts";
 import { RuntimeConnection, RuntimeListener } from "./tcp_network.ts";
 
-/** Maximum length of a socket's path, in bytes: `sun_path` has 104 on macOS and 108 on Linux, with the final zero. */
+/** Maximum length of a socket path, in bytes. `sun_path` has 104 on macOS and 108 on Linux, including the NUL. */
 const PATH_BYTES_MAX = 103;
 
-/** A listener that must be disposed, which deletes its socket. */
+/** A listener that deletes its socket file when it is disposed. */
 export interface UnixListener extends Listener, AsyncDisposable {}
 
 /**
- * Listens on a socket that only this user can connect to. It replaces a file at that path.
+ * Listens on a socket that only the current user can connect to. Replaces any file at that path.
  *
- * @throws the runtime's errors, for example if the file system has no sockets.
+ * @throws the runtime's errors, for example if the file system does not support sockets.
  */
 export async function listenOnUnixSocket(path: string): Promise<UnixListener> {
   await using cleanup = new AsyncDisposableStack();
@@ -26,7 +26,7 @@ export async function listenOnUnixSocket(path: string): Promise<UnixListener> {
   await remove(path);
   const socket = Deno.listen({ transport: "unix", path: short.path });
   const listener = new RuntimeListener(socket, { host: "unix", port: 0 });
-  // The runtime deletes the socket by its short path when it is closed, so that path must still be valid then.
+  // On close, the runtime deletes the socket by its short path, so that path must still be valid then.
   cleanup.defer(async () => {
     listener.close();
     await remove(path).catch(() => {});
@@ -42,7 +42,7 @@ export async function connectToUnixSocket(path: string): Promise<Connection> {
   return new RuntimeConnection(await Deno.connect({ transport: "unix", path: short.path }));
 }
 
-/** A long path is reached through a descriptor of its directory. That works only on Linux. */
+/** Shortens a long path by referring to its directory through a file descriptor. This works only on Linux. */
 async function shortPathOf(path: string): Promise<{ path: string } & AsyncDisposable> {
   const isShort = new TextEncoder().encode(path).length <= PATH_BYTES_MAX;
   const folder = isShort ? null : await PinnedFolder.openRoot(dirname(path));

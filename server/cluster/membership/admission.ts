@@ -1,5 +1,5 @@
 /**
- * Decides which nodes this one accepts, and when a refusal by others is final. Pure.
+ * Decides which peers this node accepts, and when a rejection by a peer is final. Pure.
  *
  * @module
  */
@@ -11,54 +11,54 @@ import {
   DEAD_AFTER_MS,
   type Hello,
   NO_CLUSTER,
-  type Refusal,
+  type Rejection,
   RejectionCode,
 } from "../../rpc/mod.ts";
 import { type MetadataState, type NodeInfo, removedText } from "../../metadata/mod.ts";
 import { isRolledBackCopy, rolledBackText } from "../../rpc/node_epochs.ts";
 
 /**
- * ⛔ Such a node doesn't create a cluster by itself: the name may resolve to each node in turn, and each would create
- * one.
+ * ⛔ A node that reaches itself through `--join` does not bootstrap a cluster. The name may resolve to each node in
+ * turn, and every node would then create its own cluster.
  */
-const SELF_TEXT = "this is the node itself: to create a cluster, leave --join out, or give " +
-  "--raft-advertise-host the same name";
+const SELF_TEXT = "the address belongs to this node: to create a cluster, omit --join, or set " +
+  "--raft-advertise-host to the same name";
 const TOKEN_TEXT =
-  "run walrus join-token on the machine of a member, and start the new node with --join-token";
+  "run walrus join-token on the host of a member, and start the new node with --join-token";
 
-/** What {@link admit} needs to know. */
+/** The local state on which {@link admit} decides. */
 export interface AdmissionView {
   nodeId: number;
   incarnation: string;
   /** `null` until this node has created or joined a cluster. */
   clusterId: string | null;
-  /** As far as this node knows it. */
+  /** The local metadata, which may be stale. */
   metadata: Pick<MetadataState, "format" | "nodes" | "removed">;
-  /** Whether the node is connected now, in this node epoch, by a connection of either side. */
+  /** Whether the node has an inbound or outbound connection in its registered node epoch. */
   isConnected: (node: NodeInfo) => boolean;
-  /** Whether nodes must have the cluster's password. */
+  /** Whether peers must authenticate with the cluster password. */
   needsPassword: boolean;
-  /** Whether everybody may join: there are neither users nor a password. `null`: this node doesn't know it yet. */
+  /** Whether any node may join, because the cluster has no users and no password. `null` if not yet known. */
   isOpen: boolean | null;
   /**
-   * Whether the node has reported a higher rollback counter than its directory had when its process began
+   * Whether the peer has previously reported a higher rollback counter than its data directory had at startup
    * (rollback_detection/rollback_detector.ts).
    */
   isRolledBack: (hello: Hello) => boolean;
 }
 
-/** Decides whether to accept a node, by its `hello`, on a connection of either direction. */
+/** Decides from a peer's `hello` whether to accept an inbound or outbound connection. */
 export function admit(
   view: AdmissionView,
   hello: Hello,
   side: "incoming" | "outgoing",
 ): Admission {
   const admission = admitByIdentity(view, hello, side);
-  if ("refuse" in admission || !hello.isOutdated) return admission;
-  // ⛔ Last: a removed node, or an older copy, gets the refusal that stops it.
+  if ("reject" in admission || !hello.isOutdated) return admission;
+  // ⛔ Check this last, so that a removed or rolled-back node receives the rejection that stops it.
   return {
-    refuse:
-      `node ${hello.nodeId} has a secret that was replaced. If this lasts, it can't decrypt the new one: ` +
+    reject:
+      `node ${hello.nodeId} has an outdated cluster secret. If this persists, it cannot decrypt the new secret: ` +
       `remove the node, and add it again with an empty data directory`,
   };
 }
@@ -74,10 +74,10 @@ function admitByIdentity(
   if (refusal !== null) return refusal;
   if (hello.nodeId === view.nodeId) {
     return {
-      refuse: hello.incarnation === view.incarnation
+      reject: hello.incarnation === view.incarnation
         ? SELF_TEXT
-        : `node id ${hello.nodeId} is this node's own: give each node its own --node-id, and a ` +
-          `--raft-advertise-host that leads others to it`,
+        : `duplicate node id ${hello.nodeId}: give each node a unique --node-id, and a ` +
+          `--raft-advertise-host at which the other nodes can reach it`,
       code: RejectionCode.sameId,
     };
   }
@@ -85,14 +85,14 @@ function admitByIdentity(
   if (view.clusterId === null) {
     if (side === "outgoing" && isVisit) return { ok: true };
     return {
-      refuse: `node ${view.nodeId} has not joined a cluster yet: try again later`,
+      reject: `node ${view.nodeId} has not joined a cluster yet: retry later`,
       code: RejectionCode.noCluster,
     };
   }
   if (hello.clusterId === NO_CLUSTER && isVisit) return { ok: true };
   if (hello.clusterId !== view.clusterId) {
     return {
-      refuse: hello.clusterId === NO_CLUSTER
+      reject: hello.clusterId === NO_CLUSTER
         ? `node ${hello.nodeId} has not joined a cluster yet`
         : `node ${hello.nodeId} belongs to cluster ${hello.clusterId}, ` +
           `node ${view.nodeId} to ${view.clusterId}`,
@@ -100,110 +100,108 @@ function admitByIdentity(
     };
   }
   if (view.metadata.removed.has(hello.incarnation)) {
-    return { refuse: removedText(hello.nodeId), code: RejectionCode.removed };
+    return { reject: removedText(hello.nodeId), code: RejectionCode.removed };
   }
   const tooOld = tooOldText(hello, view.metadata.format);
-  // The node isn't removed, but this code makes older programs stop.
-  if (tooOld !== null) return { refuse: tooOld, code: RejectionCode.removed };
+  // The node is not removed, but this rejection code makes older versions stop.
+  if (tooOld !== null) return { reject: tooOld, code: RejectionCode.removed };
   const known = view.metadata.nodes.get(hello.nodeId);
   if (known && known.incarnation !== hello.incarnation) {
     return {
-      refuse: `node ${hello.nodeId} is known with another data directory ` +
-        `(incarnation ${known.incarnation}, not ${hello.incarnation}): is the disk with its data mounted?`,
+      reject: `node ${hello.nodeId} is registered with a different data directory ` +
+        `(incarnation ${known.incarnation}, not ${hello.incarnation}): check that its data volume is mounted`,
       code: RejectionCode.otherDisk,
     };
   }
-  // ⛔ An older copy has forgotten votes, fences and records that the node had acknowledged. It must not take part in
-  // anything.
+  // ⛔ A rolled-back data directory has lost votes, fences and records that the node had acknowledged. The node must
+  // not participate in the cluster.
   if (known && isRolledBackCopy(known.nodeEpoch, hello)) {
-    return { refuse: rolledBackText(hello.nodeId), code: RejectionCode.rolledBackCopy };
+    return { reject: rolledBackText(hello.nodeId), code: RejectionCode.rolledBackCopy };
   }
-  // ⛔ A second process beside the connected one has a copy of its directory, and lacks what was written since. If that
-  // one were registered, the complete one would be locked out. (A killed process has no connection any more.)
+  // ⛔ A second process with the identity of a connected node runs on a stale copy of its data directory. Registering
+  // it would lock out the up-to-date process. (A killed process is no longer connected.)
   if (known && known.nodeEpoch !== hello.nodeEpoch && view.isConnected(known)) {
-    return { refuse: alreadyRunningText(known), code: RejectionCode.alreadyRunning };
+    return { reject: alreadyRunningText(known), code: RejectionCode.alreadyRunning };
   }
-  // ⛔ Also an older copy: it lacks what the node acknowledged after the copy was made.
+  // ⛔ The rollback counter also reveals a rolled-back directory, which lacks writes that the node has acknowledged.
   if (view.isRolledBack(hello)) {
-    const refuse = rolledBackText(hello.nodeId, "what it wrote since, before it was started again");
-    return { refuse, code: RejectionCode.rolledBackCopy };
+    const reject = rolledBackText(hello.nodeId, "writes that it made before the last restart");
+    return { reject, code: RejectionCode.rolledBackCopy };
   }
   return { ok: true };
 }
 
-/** ⛔ A node that has a key calls only those that have it, too: a stranger may have the address of a node that is down. */
-function rejectionOfWelcome({ claim, isProved, nodeId }: Hello): Admission | null {
-  if (isProved || claim.kind === ClaimKind.nothing) return null;
-  return { refuse: `node ${nodeId} there can't prove that it belongs to the cluster` };
+/** ⛔ A node with a key connects only to authenticated peers. A non-member could use the address of a stopped node. */
+function rejectionOfWelcome({ claim, isAuthenticated, nodeId }: Hello): Admission | null {
+  if (isAuthenticated || claim.kind === ClaimKind.nothing) return null;
+  return { reject: `node ${nodeId} at this address failed to authenticate as a cluster member` };
 }
 
 /**
- * ⛔ The only place that lets somebody in who has proved nothing, or has a token. Both can only ask what `mustAllowNonMember()`
- * (rpc/dispatcher.ts) lets visitors ask.
+ * ⛔ This is the only place that admits a peer that is unauthenticated or has only a join token. Such a peer can call
+ * only the RPCs that `mustAllowNonMember()` (rpc/dispatcher.ts) allows.
  */
 function rejectionOfUnknownNode(view: AdmissionView, hello: Hello): Admission | null {
-  const { claim: { kind }, clusterId, isProved, nodeId } = hello;
+  const { claim: { kind }, clusterId, isAuthenticated, nodeId } = hello;
   const isNew = clusterId === NO_CLUSTER && hello.purpose === "visit";
-  if (isProved && (kind !== ClaimKind.token || isNew)) return null;
+  if (isAuthenticated && (kind !== ClaimKind.token || isNew)) return null;
   if (view.needsPassword || kind === ClaimKind.password) {
-    const refuse = passwordText(view, hello);
-    return { refuse, isWrongPassword: view.needsPassword && kind === ClaimKind.password };
+    const reject = passwordText(view, hello);
+    return { reject, isFailedLogin: view.needsPassword && kind === ClaimKind.password };
   }
-  // The refusals for these say nothing that a stranger may not know.
+  // The caller rejects these cases, with reasons that are safe to disclose to a non-member.
   if (view.clusterId === null || (clusterId !== view.clusterId && !isNew)) return null;
-  if (!isNew) return { refuse: `node ${nodeId} can't prove that it belongs to this cluster` };
+  if (!isNew) return { reject: `node ${nodeId} failed to authenticate as a cluster member` };
   if (kind === ClaimKind.token) {
     const why =
-      `the token of node ${nodeId} has ended, or is for another cluster or an earlier secret`;
-    return { refuse: `${why}: ${TOKEN_TEXT}`, code: RejectionCode.needsToken };
+      `the join token of node ${nodeId} has expired, or is for another cluster or an earlier cluster secret`;
+    return { reject: `${why}: ${TOKEN_TEXT}`, code: RejectionCode.needsToken };
   }
   if (view.isOpen) return null;
   if (view.isOpen === null) {
-    return { refuse: `node ${view.nodeId} doesn't know yet whether the cluster has users` };
+    return { reject: `node ${view.nodeId} has not yet determined whether the cluster has users` };
   }
-  const refuse = `this cluster has users, so a new node needs a token: ${TOKEN_TEXT}`;
-  return { refuse, code: RejectionCode.needsToken };
+  const reject = `this cluster has users, so a new node needs a join token: ${TOKEN_TEXT}`;
+  return { reject, code: RejectionCode.needsToken };
 }
 
 function passwordText({ needsPassword }: AdmissionView, { claim, nodeId }: Hello): string {
-  const todo = "give both the same --password-file";
-  if (!needsPassword) return `node ${nodeId} has a password and the other side has none: ${todo}`;
-  const its = claim.kind === ClaimKind.password ? "another one" : "none";
-  return `the cluster has a password, and node ${nodeId} has ${its}: ${todo}`;
+  const advice = "give both nodes the same --password-file";
+  if (!needsPassword) return `node ${nodeId} has a password, but its peer has none: ${advice}`;
+  const actual = claim.kind === ClaimKind.password ? "a different one" : "none";
+  return `the cluster has a password, and node ${nodeId} has ${actual}: ${advice}`;
 }
 
 /**
- * Why a node can't read the cluster's metadata; `null` if it can. ⛔ Such a node stops applying metadata. If it were
- * accepted, it would seem alive and get segments, but accept no appends.
+ * Returns why a node cannot read the cluster's metadata, or `null` if it can. ⛔ Such a node stops applying metadata.
+ * If it were admitted, it would appear live and be assigned segments, but accept no appends.
  */
 export function tooOldText(
   { nodeId, version }: Pick<Hello, "nodeId" | "version">,
   metadataFormat: number,
 ): string | null {
   if (version >= metadataFormat) return null;
-  return `node ${nodeId} runs an older program, which reads metadata up to format ${version}; this cluster ` +
-    `writes format ${metadataFormat}: upgrade node ${nodeId}`;
+  return `node ${nodeId} supports metadata up to version ${version}, but the cluster ` +
+    `uses metadata version ${metadataFormat}: upgrade node ${nodeId}`;
 }
 
 function alreadyRunningText({ id, raftHost, raftPort }: NodeInfo): string {
-  return `another process with the id and the disk of node ${id} is running, at ` +
-    `${
-      formatAddress({ host: raftHost, port: raftPort })
-    }: stop one of them, and never start a copy of a ` +
-    `node's data directory`;
+  const address = formatAddress({ host: raftHost, port: raftPort });
+  return `another process with the id and data directory of node ${id} is running at ${address}: ` +
+    `stop one of them, and never start a copy of a node's data directory`;
 }
 
 /**
- * After so long, refusals because another process of this node is running are final, milliseconds. It is several times
- * as long as it takes to detect that a connection's host is gone.
+ * Time after which repeated "already running" rejections are final, in milliseconds. It is several times the timeout
+ * that detects a dead connection.
  */
 const ALREADY_RUNNING_MS = 3 * DEAD_AFTER_MS;
-/** An older refusal doesn't count any more, milliseconds. A peer that refuses is tried again before that. */
+/** Time after which a rejection expires, in milliseconds. The node reconnects to a rejecting peer sooner than this. */
 const REJECTION_VALID_MS = ALREADY_RUNNING_MS;
 
-/** What {@link Refusals} need to know. */
+/** The local state on which {@link RejectionTracker} decides. */
 export interface RejectionView {
-  /** Whether a Raft majority was heard since the start. */
+  /** Whether the node has had contact with a Raft majority since startup. */
   hasContactedMajority: boolean;
   /** Whether the node serves clients. */
   isServing: boolean;
@@ -211,28 +209,28 @@ export interface RejectionView {
 }
 
 /**
- * Collects the refusals of other nodes, and decides when this process or its data directory is rejected for good. Pure.
+ * Tracks rejections by peers, and decides when this process or its data directory is permanently rejected. Pure.
  *
- * ⛔ Any program can listen at the addresses of nodes that are down. So a refusal is final only if the refusing node
- * proves that it belongs to the cluster, however many say the same.
+ * ⛔ Any program can listen at the address of a node that is down. A rejection is therefore final only if the peer has
+ * authenticated as a cluster member, regardless of how many peers send it.
  *
- * - *Removed*: final at once.
- * - *Older copy*: final at once. The directory lacks what the cluster has seen of it, and always will.
- * - *Already running*: final only after some time. After a crash of the whole machine it takes a moment until the old
- *   connection is closed. The directory may be started again.
- * - *Other cluster*: final only for a starting node that has not heard a majority. It means that this is the wrong data
- *   directory. Only clusters with the same password can prove it.
- * - *Other disk*: never final. The other node may not know yet that the id was removed and given to this directory. A
- *   node that comes back with the old directory is refused as *removed*.
+ * - *Removed*: final immediately.
+ * - *Rolled back*: final immediately. The directory has permanently lost state that the cluster has observed.
+ * - *Already running*: final only after a delay, because the old connection stays open briefly after a host crash.
+ *   The directory remains usable.
+ * - *Other cluster*: final only for a starting node that has had no contact with a majority. The node has the wrong
+ *   data directory. Such a rejection is authenticated only if both clusters have the same password.
+ * - *Other disk*: never final. The peer may not have learned yet that the id was removed and reassigned to this
+ *   directory. A node that returns with the old directory is rejected as *removed*.
  */
-export class Refusals {
-  /** The last refusal of each peer, and since when it has been the same. */
+export class RejectionTracker {
+  /** The latest rejection code of each peer, with the times of its first and last occurrence. */
   readonly #last: Map<number, { code: number; firstMs: number; lastMs: number }> = new Map();
 
-  /** Records a refusal by the peer `from`. Returns the reason if this node is rejected for good, else `null`. */
-  note(from: number, refusal: Refusal, view: RejectionView): string | null {
-    const { code, isProved, reason } = refusal;
-    if (!isProved) return null;
+  /** Records a rejection by peer `from`. Returns the reason if the rejection is final, otherwise `null`. */
+  record(from: number, refusal: Rejection, view: RejectionView): string | null {
+    const { code, isAuthenticated, reason } = refusal;
+    if (!isAuthenticated) return null;
     const { nowMs } = view;
     const before = this.#last.get(from);
     const isSame = before?.code === code && nowMs - before.lastMs < REJECTION_VALID_MS;
@@ -246,7 +244,7 @@ export class Refusals {
         return nowMs - firstMs >= ALREADY_RUNNING_MS ? reason : null;
       case RejectionCode.otherCluster:
         if (view.hasContactedMajority || view.isServing) return null;
-        return `${reason}: is this the right data directory?`;
+        return `${reason}: check that this is the correct data directory`;
       default:
         return null;
     }

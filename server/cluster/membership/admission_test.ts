@@ -1,51 +1,51 @@
 import assert from "node:assert/strict";
 import { ClaimKind, type Hello, NO_CLUSTER, RejectionCode } from "../../rpc/mod.ts";
 import type { NodeInfo } from "../../metadata/mod.ts";
-import { type AdmissionView, admit, Refusals } from "./admission.ts";
+import { type AdmissionView, admit, RejectionTracker } from "./admission.ts";
 
 const view = {
   hasContactedMajority: false,
   isServing: false,
   nowMs: 0,
 };
-const refusalWith = (code: number) => ({ reason: "no", code, isProved: false });
-/** A refusal by a node that has proved that it belongs to the cluster. */
-const provenRefusal = (code: number) => ({ ...refusalWith(code), isProved: true });
+const refusalWith = (code: number) => ({ reason: "no", code, isAuthenticated: false });
+/** A rejection by an authenticated cluster member. */
+const provenRefusal = (code: number) => ({ ...refusalWith(code), isAuthenticated: true });
 
-Deno.test("Refusals.note() accepts a final refusal from a peer that proves its identity", () => {
+Deno.test("RejectionTracker.record() treats a rejection by an authenticated peer as final", () => {
   for (const code of [RejectionCode.removed, RejectionCode.rolledBackCopy]) {
     const refusal = provenRefusal(code);
-    assert.equal(new Refusals().note(2, refusal, { ...view, isServing: true }), "no");
+    assert.equal(new RejectionTracker().record(2, refusal, { ...view, isServing: true }), "no");
   }
 });
 
-Deno.test("Refusals.note() ignores refusals of other programs at the peers' addresses", () => {
+Deno.test("RejectionTracker.record() ignores rejections by unauthenticated peers", () => {
   for (const code of Object.values(RejectionCode)) {
-    const refusals = new Refusals();
+    const refusals = new RejectionTracker();
     for (let nowMs = 0; nowMs < 60_000; nowMs += 1000) {
       for (const from of [1, 2]) {
-        assert.equal(refusals.note(from, refusalWith(code), { ...view, nowMs }), null);
+        assert.equal(refusals.record(from, refusalWith(code), { ...view, nowMs }), null);
       }
     }
   }
 });
 
-Deno.test("Refusals.note() accepts `otherCluster` while a node starts", () => {
+Deno.test("RejectionTracker.record() treats `otherCluster` as final during startup", () => {
   const refusal = provenRefusal(RejectionCode.otherCluster);
-  assert.match(new Refusals().note(1, refusal, view)!, /right data directory/);
+  assert.match(new RejectionTracker().record(1, refusal, view)!, /correct data directory/);
 });
 
-Deno.test("Refusals.note() ignores `otherCluster` if the node serves clients or has heard a majority", () => {
+Deno.test("RejectionTracker.record() ignores `otherCluster` once the node serves clients or has reached a majority", () => {
   const foreign = provenRefusal(RejectionCode.otherCluster);
   for (const member of [{ ...view, hasContactedMajority: true }, { ...view, isServing: true }]) {
-    const refusals = new Refusals();
-    for (const from of [1, 2, 1]) assert.equal(refusals.note(from, foreign, member), null);
+    const refusals = new RejectionTracker();
+    for (const from of [1, 2, 1]) assert.equal(refusals.record(from, foreign, member), null);
   }
 });
 
-Deno.test("Refusals.note() never accepts `otherDisk`, since the other side may be behind", () => {
+Deno.test("RejectionTracker.record() never treats `otherDisk` as final, because the peer may be stale", () => {
   for (const code of [RejectionCode.otherDisk, RejectionCode.notNow, 99]) {
-    assert.equal(new Refusals().note(1, provenRefusal(code), view), null);
+    assert.equal(new RejectionTracker().record(1, provenRefusal(code), view), null);
   }
 });
 
@@ -67,7 +67,7 @@ const member: Hello = {
   forNode: 1,
   hasPacketMac: true,
   claim: { kind: ClaimKind.secret, endS: 0 },
-  isProved: true,
+  isAuthenticated: true,
   nodeId: 2,
   clusterId: CLUSTER,
   incarnation: registered.incarnation,
@@ -88,7 +88,7 @@ const node1: AdmissionView = {
   isRolledBack: () => false,
 };
 
-/** The reply of node 1 to a start of node 2's directory: a later one than the registered one, or that one itself. */
+/** Node 1's response to a process of node 2, in the registered node epoch or a later one. */
 function admitRun(
   nodeEpoch: string,
   isConnected: boolean,
@@ -106,94 +106,94 @@ function admitRun(
   );
 }
 
-/** What node 1 replies to a node that claims to have something. */
+/** Node 1's response to a node that presents a claim. */
 function replyTo(
   claim: keyof typeof ClaimKind,
   hello: Partial<Hello>,
   view: Partial<AdmissionView> = {},
 ): string {
-  const given = { ...member, isProved: false, claim: { kind: ClaimKind[claim], endS: 0 } };
+  const given = { ...member, isAuthenticated: false, claim: { kind: ClaimKind[claim], endS: 0 } };
   const admission = admit({ ...node1, ...view }, { ...given, ...hello }, "incoming");
-  return "ok" in admission ? "ok" : `${admission.code ?? 0} ${admission.refuse}`;
+  return "ok" in admission ? "ok" : `${admission.code ?? 0} ${admission.reject}`;
 }
 
-Deno.test("admit() believes nothing that a node says of itself before it has proved something", () => {
+Deno.test("admit() trusts nothing in the hello of an unauthenticated node", () => {
   const past = { confirmed: runOf(7), pending: [] };
   const lies: Partial<Hello>[] = [{}, { nodeId: 77 }, { pastNodeEpochs: past }, { nodeId: 1 }];
   for (const purpose of ["stream", "visit"] as const) {
     for (const isOpen of [false, true]) {
       for (const claim of ["nothing", "secret", "token"] as const) {
         for (const lie of lies) {
-          const reply = replyTo(claim, { purpose, ...lie }, { isOpen });
-          assert.match(reply, /^0 node \d+ can't prove that it belongs to this cluster$/);
+          const response = replyTo(claim, { purpose, ...lie }, { isOpen });
+          assert.match(response, /^0 node \d+ failed to authenticate as a cluster member$/);
         }
       }
     }
   }
-  // It can't say that a node of the cluster is old either, by answering at its address.
-  const answer = { ...member, isProved: false };
-  assert.match(JSON.stringify(admit(node1, answer, "outgoing")), /there can't prove/);
+  // Nor can it make a member appear rolled back by listening at that member's address.
+  const result = { ...member, isAuthenticated: false };
+  assert.match(JSON.stringify(admit(node1, result, "outgoing")), /at this address failed to authenticate/);
 });
 
-Deno.test("admit() lets a new node ask to join an open cluster, and else only with a token", () => {
+Deno.test("admit() requires a join token unless the cluster is open", () => {
   const visitor = { purpose: "visit", clusterId: NO_CLUSTER, nodeId: 3 } as const;
   assert.equal(replyTo("nothing", visitor, { isOpen: true }), "ok");
   assert.match(replyTo("nothing", visitor), /^8 this cluster has users.*join-token/);
-  assert.match(replyTo("token", visitor), /^8 the token of node 3 has ended/);
-  assert.match(replyTo("token", visitor, { isOpen: true }), /^8 the token of node 3 has ended/);
-  assert.equal(replyTo("token", { ...visitor, isProved: true }), "ok");
-  // A token is for that only.
+  assert.match(replyTo("token", visitor), /^8 the join token of node 3 has expired/);
+  assert.match(replyTo("token", visitor, { isOpen: true }), /^8 the join token of node 3 has expired/);
+  assert.equal(replyTo("token", { ...visitor, isAuthenticated: true }), "ok");
+  // A token is valid only for joining.
   for (const more of [{ purpose: "stream" }, { clusterId: CLUSTER }] as const) {
-    assert.notEqual(replyTo("token", { ...visitor, ...more, isProved: true }), "ok");
+    assert.notEqual(replyTo("token", { ...visitor, ...more, isAuthenticated: true }), "ok");
   }
 });
 
-Deno.test("admit() tells a node that it has called itself", () => {
+Deno.test("admit() detects a node that has connected to itself", () => {
   const itself = {
     nodeId: 1,
     incarnation: "own",
     clusterId: NO_CLUSTER,
     purpose: "visit",
   } as const;
-  const reply = replyTo("nothing", itself, { clusterId: null });
-  assert.match(reply, /^6 this is the node itself: .*leave --join out/);
+  const response = replyTo("nothing", itself, { clusterId: null });
+  assert.match(response, /^6 the address belongs to this node: .*omit --join/);
 });
 
-Deno.test("admit() takes nothing for the password, and tells nodes without it what to do", () => {
+Deno.test("admit() accepts no substitute for the password, and includes advice in the rejection", () => {
   const needsPassword = true;
   const visitor = { purpose: "visit", clusterId: NO_CLUSTER, nodeId: 3 } as const;
   for (const hello of [{}, visitor]) {
     for (const claim of ["nothing", "secret", "token"] as const) {
-      const reply = replyTo(claim, hello, { needsPassword });
-      assert.match(reply, /^0 the cluster has a password, and node \d has none: give both/);
+      const response = replyTo(claim, hello, { needsPassword });
+      assert.match(response, /^0 the cluster has a password, and node \d has none: give both/);
     }
-    assert.match(replyTo("password", hello, { needsPassword }), /^0 .* has another one: give both/);
-    assert.match(replyTo("password", hello, { isOpen: true }), /^0 .* the other side has none/);
-    assert.equal(replyTo("password", { ...hello, isProved: true }, { needsPassword }), "ok");
+    assert.match(replyTo("password", hello, { needsPassword }), /^0 .* has a different one: give both/);
+    assert.match(replyTo("password", hello, { isOpen: true }), /^0 .* its peer has none/);
+    assert.equal(replyTo("password", { ...hello, isAuthenticated: true }, { needsPassword }), "ok");
   }
 });
 
-Deno.test("admit() refuses a second process of a node while the registered one is connected", () => {
+Deno.test("admit() rejects a second process of a node while the registered one is connected", () => {
   const admission = admitRun(runOf(2), true);
-  assert.ok("refuse" in admission);
+  assert.ok("reject" in admission);
   assert.equal(admission.code, RejectionCode.alreadyRunning);
-  assert.match(admission.refuse, /disk of node 2 is running, at n2:6002/);
+  assert.match(admission.reject, /directory of node 2 is running at n2:6002/);
 });
 
-Deno.test("admit() refuses a directory with a lower rollback counter than the node has reported", () => {
+Deno.test("admit() rejects a directory with a lower rollback counter than the node has reported", () => {
   const admission = admitRun(runOf(2), false, { isRolledBack: true });
-  assert.ok("refuse" in admission);
+  assert.ok("reject" in admission);
   assert.equal(admission.code, RejectionCode.rolledBackCopy);
   assert.match(
-    admission.refuse,
-    /node 2 is an older copy: .* Move the data directory aside and keep it/,
+    admission.reject,
+    /node 2 was rolled back: .* Move the data directory aside and keep it/,
   );
 });
 
-Deno.test("admit() tells a node of another cluster from one that is about to join", () => {
+Deno.test("admit() distinguishes a node of another cluster from a joining node", () => {
   const texts = [runOf(3), NO_CLUSTER].map((clusterId) => {
     const admission = admitRun(runOf(1), false, { clusterId });
-    return "refuse" in admission ? admission.refuse : "";
+    return "reject" in admission ? admission.reject : "";
   });
   assert.deepEqual(texts, [
     `node 2 belongs to cluster ${runOf(3)}, node 1 to ${CLUSTER}`,
@@ -206,21 +206,21 @@ Deno.test("admit() accepts a restarted node, and a reconnect in the registered e
   assert.deepEqual(admitRun(runOf(1), true), { ok: true });
 });
 
-Deno.test("admit() refuses a program that can't read the cluster's metadata, with a final code", () => {
+Deno.test("admit() permanently rejects a node that does not support the metadata version", () => {
   const admission = admitRun(runOf(1), false, { metadataFormat: 4 });
-  assert.ok("refuse" in admission);
-  assert.match(admission.refuse, /node 2 runs an older program, .* upgrade node 2$/);
-  const heard = { reason: admission.refuse, code: admission.code!, isProved: true };
-  assert.equal(new Refusals().note(1, heard, { ...view, isServing: true }), admission.refuse);
+  assert.ok("reject" in admission);
+  assert.match(admission.reject, /node 2 supports metadata up to .* upgrade node 2$/);
+  const inContact = { reason: admission.reject, code: admission.code!, isAuthenticated: true };
+  assert.equal(new RejectionTracker().record(1, inContact, { ...view, isServing: true }), admission.reject);
 });
 
-Deno.test("Refusals.note() accepts `alreadyRunning` only after some time", () => {
-  const refusals = new Refusals();
+Deno.test("RejectionTracker.record() treats `alreadyRunning` as final only after a delay", () => {
+  const refusals = new RejectionTracker();
   const running = provenRefusal(RejectionCode.alreadyRunning);
   for (const nowMs of [100, 2000, 4000, 6099]) {
-    assert.equal(refusals.note(1, running, { ...view, nowMs }), null);
+    assert.equal(refusals.record(1, running, { ...view, nowMs }), null);
   }
-  assert.equal(refusals.note(1, running, { ...view, nowMs: 6100 }), "no");
-  // An old refusal with another code doesn't count.
-  assert.equal(refusals.note(1, running, { ...view, nowMs: 60_000 }), null);
+  assert.equal(refusals.record(1, running, { ...view, nowMs: 6100 }), "no");
+  // An earlier rejection with a different code does not count.
+  assert.equal(refusals.record(1, running, { ...view, nowMs: 60_000 }), null);
 });

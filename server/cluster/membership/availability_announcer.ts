@@ -1,6 +1,6 @@
 /**
- * Tells the other nodes when this one stops, or can't lead anything for now. `unavailable_nodes.ts` is the receiving
- * side.
+ * Notifies the other nodes when this node is shutting down or temporarily cannot lead segments.
+ * `unavailable_nodes.ts` is the receiving side.
  *
  * @module
  */
@@ -11,18 +11,18 @@ import { NO_NODE_EPOCH, type UnavailableNodes } from "./unavailable_nodes.ts";
 import type { Metadata, MetadataMachine, NodeInfo } from "../../metadata/mod.ts";
 import { defineService, type Endpoints, type Peers, rpc, serve } from "../../rpc/mod.ts";
 
-/** Pause before a node is told again whether this one is available, milliseconds. */
+/** Delay before an availability announcement is resent, in milliseconds. */
 const RETRY_MS = 500;
-/** Time limit to refresh metadata while a node waits to stop, milliseconds. That node waits longer. */
+/** Timeout for the metadata refresh in `awaitDrained`, in milliseconds. It is shorter than the caller's timeout. */
 const DRAINED_REFRESH_TIMEOUT_MS = AWAIT_DRAINED_TIMEOUT_MS / 2;
 
-/** Each request is the caller's node epoch; `NO_NODE_EPOCH`: the caller is available again. */
+/** Each request carries the caller's node epoch, or `NO_NODE_EPOCH` if the caller is available again. */
 const AVAILABILITY_RPC = defineService("availability", {
   setAvailability: rpc<string, void>({ timeoutMs: SET_AVAILABILITY_TIMEOUT_MS }),
   awaitDrained: rpc<string, void>({ timeoutMs: AWAIT_DRAINED_TIMEOUT_MS }),
 });
 
-/** Serves the announcements of other nodes. `answered` resolves when no call to a node is open for this node's clients. */
+/** Handles announcements from peers. `answered` resolves when no client request is in flight to the given node. */
 export function serveAvailability({ answered, metadata, unavailableNodes }: {
   metadata: Pick<Metadata, "refresh" | "settled">;
   unavailableNodes: UnavailableNodes;
@@ -30,28 +30,28 @@ export function serveAvailability({ answered, metadata, unavailableNodes }: {
 }): Endpoints {
   return serve(AVAILABILITY_RPC, {
     /**
-     * A node should get nothing new. Proposals that are on their way to the Raft leader may still give it a segment,
-     * and would be repeated after the node has gone. So the node gets its reply when there are none left.
+     * Marks the caller as unavailable for new segments. In-flight proposals may still assign it a segment, and would
+     * be retried after it has stopped. The response is therefore delayed until they have completed.
      */
     setAvailability: async (nodeEpoch, { nodeId }) => {
-      unavailableNodes.note(nodeId, nodeEpoch);
+      unavailableNodes.record(nodeId, nodeEpoch);
       await metadata.settled();
     },
     /**
-     * A node that stops has handed over what it led. Nodes that know this call it no more, and earlier calls have their
-     * replies when it gets this one. Only then may it close its connections. Otherwise clients would get "outcome
-     * unknown" for their requests.
+     * Called by a stopping node after it has transferred leadership. The response means that earlier RPCs to the
+     * caller have completed and that no new ones will be sent. Only then may the caller close its connections.
+     * Otherwise client requests would fail with "outcome unknown".
      */
     awaitDrained: async (nodeEpoch, { nodeId }) => {
-      unavailableNodes.note(nodeId, nodeEpoch);
-      // Without a Raft leader this node may still call it later. But the open calls are replied to in any case.
+      unavailableNodes.record(nodeId, nodeEpoch);
+      // If the refresh fails, this node may still send RPCs to the caller later. In-flight RPCs complete in any case.
       await metadata.refresh({ timeoutMs: DRAINED_REFRESH_TIMEOUT_MS }).catch(() => {});
       await answered(nodeId);
     },
   });
 }
 
-/** What an announcer needs. */
+/** Dependencies of {@link AvailabilityAnnouncer}. */
 export interface AvailabilityAnnouncerParts {
   self: NodeInfo;
   machine: MetadataMachine;
@@ -60,7 +60,7 @@ export interface AvailabilityAnnouncerParts {
   logger: Logger;
 }
 
-/** One per node. */
+/** Tracks whether this node accepts new segments, and announces changes to its peers. */
 export class AvailabilityAnnouncer {
   readonly #parts: AvailabilityAnnouncerParts;
   #isStopping = false;
@@ -76,57 +76,54 @@ export class AvailabilityAnnouncer {
     return this.#isDiskFull;
   }
 
-  /** Whether this node should get nothing new. */
+  /** Whether this node must not be assigned new segments. */
   get isLeaving(): boolean {
     return this.#isStopping || this.#isDiskFull || this.#isDiskStalled;
   }
 
   /**
-   * Tells the other nodes that this one stops, so that they give it nothing new. Nodes that don't reply at once notice
-   * it later by themselves.
+   * Announces a shutdown, so that peers stop assigning segments to this node. A peer that misses the announcement
+   * detects the shutdown later.
    */
   async announceStop(): Promise<void> {
     this.#isStopping = true;
     await this.#announceUnavailable();
   }
 
-  /**
-   * Tells the other nodes that this one's disk is full, so that they give it nothing new until {@link
-   * announceDiskFree}.
-   */
+  /** Announces a full disk, so that peers assign no segments to this node until {@link announceDiskFree}. */
   async announceDiskFull(): Promise<void> {
     this.#isDiskFull = true;
     await this.#announceUnavailable();
   }
 
-  /** Tells the other nodes that this one is available again. Repeats it until each has replied, or this node stops. */
+  /** Announces that this node is available again. Retries until every peer has responded or this node stops. */
   announceDiskFree(): void {
     if (!this.#isDiskFull) return;
     this.#isDiskFull = false;
     for (const id of this.#others()) this.#announceAvailable(id);
   }
 
-  /** Tells the other nodes that this one's disk doesn't answer, until `resumed` resolves. */
+  /** Announces a stalled disk repeatedly, until `resumed` resolves. */
   async announceStalledDisk(resumed: Promise<void>): Promise<void> {
     const { clock, logger } = this.#parts;
     this.#isDiskStalled = true;
     resumed.then(() => this.#isDiskStalled = false);
-    logger.log("warn", "the disk doesn't answer: this node takes no new segments until it does");
+    logger.log("warn", "disk is stalled; not accepting new segments");
     while (this.#isDiskStalled && !this.#isStopping) {
       this.#announceUnavailable();
       await Promise.race([resumed, sleep(clock, RETRY_MS)]);
     }
     if (this.#isStopping) return;
-    logger.log("info", "the disk answers again: this node takes new segments");
+    logger.log("info", "disk is no longer stalled; accepting new segments");
     for (const id of this.#others()) this.#announceAvailable(id);
   }
 
-  /** Ends all announcements. */
+  /** Cancels all announcements. */
   stop(): void {
     this.#isStopping = true;
   }
 
-  /** Call when this node leads nothing any more. Resolves when no other node waits for a reply from it. */
+  /** Resolves when no peer has an RPC in flight to this node. Call it after all leadership has been transferred. */
   async awaitDrained(): Promise<void> {
     const { peers, self } = this.#parts;
     const others = this.#others().filter((id) => peers.isConnected(id));
@@ -137,17 +134,17 @@ export class AvailabilityAnnouncer {
 
   async #announceUnavailable(): Promise<void> {
     const { nodeEpoch } = this.#parts.self;
-    await Promise.allSettled(this.#others().map((id) => this.#tell(id, nodeEpoch)));
+    await Promise.allSettled(this.#others().map((id) => this.#send(id, nodeEpoch)));
   }
 
-  #tell(id: number, nodeEpoch: string): Promise<void> {
+  #send(id: number, nodeEpoch: string): Promise<void> {
     return AVAILABILITY_RPC.setAvailability.call(this.#parts.peers, id, nodeEpoch);
   }
 
   async #announceAvailable(id: number): Promise<void> {
     const { clock, machine } = this.#parts;
     while (!this.isLeaving && machine.state.nodes.has(id)) {
-      if (await this.#tell(id, NO_NODE_EPOCH).then(() => true, () => false)) return;
+      if (await this.#send(id, NO_NODE_EPOCH).then(() => true, () => false)) return;
       await sleep(clock, RETRY_MS);
     }
   }

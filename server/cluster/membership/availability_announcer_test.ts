@@ -4,7 +4,7 @@ import { json } from "../../rpc/mod.ts";
 import { UnavailableNodes } from "./unavailable_nodes.ts";
 import { serveAvailability } from "./availability_announcer.ts";
 
-/** The parts that awaitDrained uses, in a cluster without a Raft leader. */
+/** The dependencies of awaitDrained, in a cluster without a Raft leader. */
 function leaderless() {
   const answered = Promise.withResolvers<void>();
   const unavailableNodes = new UnavailableNodes({ nowMs: () => 0 });
@@ -16,14 +16,14 @@ function leaderless() {
   return { parts, answered, unavailableNodes };
 }
 
-Deno.test("awaitDrained replies when no call to the node is open, also without a Raft leader", async () => {
+Deno.test("awaitDrained responds when no RPC to the node is in flight, even without a Raft leader", async () => {
   const { parts, answered, unavailableNodes } = leaderless();
   let isAnswered = false;
-  const reply = serveAvailability(parts).awaitDrained!.dispatch(json().encode("nodeEpoch"), {
+  const response = serveAvailability(parts).awaitDrained!.dispatch(json().encode("nodeEpoch"), {
     ...CALLER,
     nodeId: 2,
   });
-  const replied = Promise.resolve(reply).finally(() => isAnswered = true);
+  const replied = Promise.resolve(response).finally(() => isAnswered = true);
   await new Promise((resolve) => setTimeout(resolve));
   assert.equal(isAnswered, false);
   answered.resolve();

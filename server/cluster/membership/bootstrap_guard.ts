@@ -1,6 +1,6 @@
 /**
- * Decides whether an empty directory may become a new cluster. If the disk of a member was wiped, and the node is
- * started like the first time, it would create a second cluster beside its own, and acknowledge messages alone.
+ * Decides whether a node with an empty data directory may bootstrap a new cluster. Without this check, a member that
+ * restarts with a wiped disk and its original flags would create a second cluster and acknowledge messages on its own.
  *
  * @module
  */
@@ -18,19 +18,19 @@ import { bootstrapCluster, type Identity } from "./identity.ts";
 import { type Hello, NO_CLUSTER } from "../../rpc/mod.ts";
 
 /**
- * The wait is divided into so many short ones. On a busy machine the node then handles its connections in between, and
- * doesn't miss a call that came in time.
+ * Number of intervals into which the wait is divided. A node on a busy host handles connections between them, so it
+ * does not miss a connection attempt that arrived in time.
  */
 const WAITS = 20;
-/** Callers that are remembered at most: nobody can check who they are. */
+/** Maximum number of tracked callers. The limit is needed because callers are unauthenticated. */
 const CALLERS_MAX = 100;
-/** A call counts for so long, milliseconds. The nodes of a cluster repeat it every few seconds. */
+/** Time after which a connection attempt expires, in milliseconds. Cluster members retry every few seconds. */
 export const CALL_COUNTS_MS = 60_000;
 
-/** One per node. */
+/** Tracks connection attempts from existing clusters, and delays the bootstrap while they continue. */
 export class BootstrapGuard {
   readonly #clock: Clock;
-  /** By cluster and node id, with the time of the last call. */
+  /** The latest connection attempt, by cluster id and node id. */
   readonly #callers: Map<string, { hello: Hello; atMs: number }> = new Map();
 
   constructor(clock: Clock) {
@@ -38,8 +38,8 @@ export class BootstrapGuard {
   }
 
   /**
-   * Records a call of another node while this one has no cluster. Nodes that want to join have no cluster either, and
-   * don't count.
+   * Records a connection attempt that arrives while this node has no cluster. Attempts by joining nodes, which have no
+   * cluster either, are ignored.
    */
   recordCaller(hello: Hello): void {
     const { clusterId, nodeId } = hello;
@@ -50,8 +50,8 @@ export class BootstrapGuard {
   }
 
   /**
-   * Returns a caller whose cluster has this node as a member. If another node of that cluster with this id has called,
-   * too, the cluster only looks for an earlier node at this address.
+   * Returns a caller whose cluster lists this node as a member. A cluster is ignored if its own node with this id has
+   * also connected, because the cluster is then only looking for a previous node at this address.
    */
   #claimant(nodeId: number): Hello | undefined {
     const sinceMs = this.#clock.nowMs() - CALL_COUNTS_MS;
@@ -61,10 +61,10 @@ export class BootstrapGuard {
   }
 
   /**
-   * Creates a new cluster, when no cluster calls this node as its member.
+   * Bootstraps a new cluster as soon as no existing cluster claims this node as a member.
    *
-   * ⛔ An empty node can't check who calls. So a call never ends it: a stranger could say anything. It only waits, until
-   * there are no such calls any more.
+   * ⛔ An empty node cannot authenticate callers, so a connection attempt must never make it exit. The node only waits
+   * until the attempts stop.
    *
    * @throws the signal's reason if it aborts.
    */
@@ -75,7 +75,7 @@ export class BootstrapGuard {
   ): Promise<void> {
     const { logger, random, signal } = parts;
     if (waitMs > 0) {
-      logger.log("info", "waiting for calls from an existing cluster before creating a new one", {
+      logger.log("info", "waiting for connections from an existing cluster before bootstrapping", {
         waitMs,
       });
     }
@@ -87,15 +87,15 @@ export class BootstrapGuard {
       logger.log("warn", claimText(nodeId, claimant));
     }
     bootstrapCluster(identity, random);
-    logger.log("info", "made a new cluster", { cluster: identity.clusterId });
+    logger.log("info", "bootstrapped a new cluster", { cluster: identity.clusterId });
   }
 }
 
 function claimText(nodeId: number, { nodeId: caller, clusterId, raftAddress }: Hello): string {
-  return `waiting: node ${caller} at ${
+  return `bootstrap is delayed: node ${caller} at ${
     formatAddress(raftAddress)
-  } says that its cluster ${clusterId} has node ${nodeId} as a ` +
-    `member, but this data directory is empty. Is the right disk mounted? If the data is gone for good, run walrus cli ` +
-    `remove-node ${nodeId} there, and start this node with --join. If you don't know that node, keep it from this port, or ` +
-    `give all nodes a --password-file`;
+  } reports that its cluster ${clusterId} has node ${nodeId} as a ` +
+    `member, but the data directory is empty. Check that the correct volume is mounted. If the data is lost, run walrus cli ` +
+    `remove-node ${nodeId} in that cluster, and start this node with --join. If that node is unknown, block its access to ` +
+    `this port, or give all nodes a --password-file`;
 }

@@ -9,8 +9,8 @@ const WAIT_MS = 5000;
 const CALL_MS = 4000;
 
 /**
- * When node 1 with an empty directory makes a cluster, if these nodes call it once while it waits, milliseconds. `logged`
- * gets the warnings.
+ * Returns the time at which an empty node 1 bootstraps if each of these nodes connects once, in milliseconds. `logged`
+ * collects the warnings.
  */
 async function madeAfterMs(
   callers: readonly Pick<Hello, "clusterId" | "nodeId">[],
@@ -35,13 +35,13 @@ async function madeAfterMs(
   return clock.nowMs();
 }
 
-Deno.test("BootstrapGuard creates a cluster if only joining nodes call", async () => {
+Deno.test("BootstrapGuard bootstraps if only joining nodes connect", async () => {
   assert.equal(await madeAfterMs([]), WAIT_MS);
   assert.equal(await madeAfterMs([{ nodeId: 2, clusterId: NO_CLUSTER }]), WAIT_MS);
 });
 
-// Anybody may have sent the call: it may neither end the node, nor keep it waiting for ever.
-Deno.test("BootstrapGuard waits while another cluster has this node, and says what to do", async () => {
+// The caller is unauthenticated, so one attempt must neither stop the node nor block it forever.
+Deno.test("BootstrapGuard waits and logs advice while another cluster claims this node", async () => {
   const logged: string[] = [];
   const madeMs = await madeAfterMs([{ nodeId: 2, clusterId: "a" }], logged);
   assert.ok(madeMs >= CALL_MS + CALL_COUNTS_MS && madeMs < CALL_MS + 2 * CALL_COUNTS_MS);
@@ -49,7 +49,7 @@ Deno.test("BootstrapGuard waits while another cluster has this node, and says wh
   assert.match(logged[0]!, /node 2 at db2:6000 .* remove-node 1 .* --join/);
 });
 
-Deno.test("BootstrapGuard ignores a cluster whose own node with this id has called, too", async () => {
+Deno.test("BootstrapGuard ignores a cluster whose own node with this id has also connected", async () => {
   const itself = { nodeId: 1, clusterId: "a" };
   assert.equal(await madeAfterMs([{ nodeId: 3, clusterId: "a" }, itself]), WAIT_MS);
   assert.notEqual(await madeAfterMs([itself, { nodeId: 2, clusterId: "b" }]), WAIT_MS);

@@ -1,11 +1,11 @@
 /**
- * The cluster's date, for retention by age. One node stamps a segment when it is sealed, and another one deletes it by
- * its age. If one machine's date were wrong, the topic could lose entries that it must keep.
+ * Cluster time, for time-based retention. One node timestamps a segment when it is sealed, and another node deletes it
+ * by age. Clock skew on either host could otherwise delete messages that must be retained.
  *
- * So this clock uses the machine's own date and the median of all known dates, and of the two the one by which more is
- * kept. After a jump, the own date from before counts, too (wall_clock_bounds.ts): the median is as wrong if there is only
- * one node, or if all machines use one time server. If only one other clock is known, nobody can tell which one is
- * wrong, and either may be the median. (The median is not exact: the other nodes sent their dates some seconds ago.)
+ * This clock compares the local wall clock with the median of all known clocks, and uses the one that retains more
+ * data. After a clock jump it also considers the local time from before the jump (wall_clock_bounds.ts), because the
+ * median does not help on a single node or when all hosts share a time server. With only two clocks, either may be
+ * wrong, so both count as the median. The median is approximate, because the peers' samples are a few seconds old.
  *
  * @module
  */
@@ -13,10 +13,10 @@
 import type { Clock, Logger, Scheduler, Timer } from "../../../world/mod.ts";
 import { WallClockBounds, type WallTimeRange } from "./wall_clock_bounds.ts";
 
-/** A larger difference between clocks is logged, milliseconds. */
+/** Clock skew above which a warning is logged, in milliseconds. */
 const CLOCK_SKEW_MS = 60_000;
 
-/** The node's own clock, with another wall clock. */
+/** Wraps the local clock, and replaces its wall-clock time with cluster time. */
 export class ClusterClock implements Clock {
   readonly #own: Clock;
   readonly #othersMs: () => number[];
@@ -24,7 +24,7 @@ export class ClusterClock implements Clock {
   readonly #steady: WallClockBounds;
   #differs = false;
 
-  /** @param othersMs Present times of other nodes' wall clocks, as far as known. */
+  /** @param othersMs Returns estimates of the peers' current wall-clock times. */
   constructor(own: Clock, options: { othersMs: () => number[]; logger: Logger }) {
     this.#own = own;
     this.#othersMs = options.othersMs;
@@ -36,21 +36,19 @@ export class ClusterClock implements Clock {
     return this.#own.nowMs();
   }
 
-  /**
-   * The latest possible date, for stamps. If a stamp is too late, those of later segments replace it (retention.ts).
-   */
+  /** The latest plausible time, for timestamps. Later segments override a timestamp that is too late (retention.ts). */
   wallMs(): number {
     return Math.max(this.currentWallTimes().latestMs, this.#steady.now().latestMs);
   }
 
-  /** The earliest possible date, to compute ages. */
+  /** The earliest plausible time, for computing ages. */
   earliestWallMs(): number {
     return Math.min(this.currentWallTimes().earliestMs, this.#steady.now().earliestMs);
   }
 
   /**
-   * The own date and the median, without the dates from before a jump. ⛔ O7: due dates use this. Once a clock is corrected,
-   * its former date must not delay a job.
+   * Returns the range of the local time and the median, ignoring times from before a jump. ⛔ O7: due times use this
+   * range, so that a clock's old value cannot delay a queue message after the clock has been corrected.
    */
   currentWallTimes(): WallTimeRange {
     const ownMs = this.#own.wallMs();
@@ -79,11 +77,11 @@ export class ClusterClock implements Clock {
     if (differs === this.#differs) return;
     this.#differs = differs;
     if (!differs) {
-      return this.#logger.log("info", "this node's date agrees with the other nodes again");
+      return this.#logger.log("info", "clock skew is resolved");
     }
     this.#logger.log(
       "warn",
-      "this node's date differs from the other nodes: fix the wrong one; until then retention may keep more than necessary",
+      "clock skew detected between nodes; retention may delete data late: correct the wrong clock",
       { aheadSeconds: Math.round(aheadMs / 1000) },
     );
   }

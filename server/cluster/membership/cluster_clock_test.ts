@@ -5,19 +5,19 @@ import { ClusterClock } from "./cluster_clock.ts";
 
 const DAY_MS = 86_400_000;
 
-Deno.test("ClusterClock never makes anything older because of a wrong date, and logs it once", () => {
+Deno.test("ClusterClock never overestimates an age under clock skew, and logs the skew once", () => {
   const own = new SimClock();
   const lastLoginMs = own.wallMs();
   let othersMs: number[] = [];
   const logged: string[] = [];
   const log = (level: string, message: string) => {
-    if (message.includes("other nodes")) logged.push(level);
+    if (message.includes("clock skew")) logged.push(level);
   };
   const logger = { ...silentLogger, log };
   const clock = new ClusterClock(own, { othersMs: () => othersMs, logger });
   const dates = () => [clock.earliestWallMs() - lastLoginMs, clock.wallMs() - lastLoginMs];
   assert.deepEqual(dates(), [0, 0]);
-  // With two clocks, nobody knows which one is wrong.
+  // With two clocks, either may be the wrong one.
   othersMs = [lastLoginMs - DAY_MS];
   assert.deepEqual(dates(), [-DAY_MS, 0]);
   othersMs = [lastLoginMs + DAY_MS];
@@ -31,7 +31,7 @@ Deno.test("ClusterClock never makes anything older because of a wrong date, and 
   assert.deepEqual(logged, []);
   own.jumpWall(30 * DAY_MS);
   assert.deepEqual(dates(), [-5, 30 * DAY_MS]);
-  // From here on the dates before the jumps count, too: wall_clock_bounds.ts.
+  // From here on, the times from before the jumps also count (wall_clock_bounds.ts).
   own.jumpWall(-60 * DAY_MS);
   assert.deepEqual(dates(), [-30 * DAY_MS, 30 * DAY_MS]);
   assert.deepEqual(logged, ["warn"]);

@@ -1,13 +1,13 @@
 /**
- * What the nodes of a cluster prove to each other (rpc/proof.ts), and what a new node proves.
+ * The keys with which members and joining nodes authenticate to each other (rpc/proof.ts).
  *
- * With a `--password-file`, it is the password, and nothing else counts. Otherwise it is a secret that the first node makes
- * with the cluster, and that each further one gets when it joins. While there are no users, whoever reaches a node may join.
- * After that it takes a token, which every member can make and check:
+ * With `--password-file`, the password is the only accepted key. Otherwise members use the cluster secret. The
+ * bootstrap node generates it, and every other node receives it when it joins. While the cluster has no users, any node
+ * may join. After that, joining requires a token, which every member can issue and verify:
  *
- * `END.KEY`: the time when it ends, in seconds since 1970, and an HMAC of that time with the secret, in Base64url.
+ * `EXPIRY.KEY`: the expiry time in Unix seconds, and its HMAC under the cluster secret, in Base64url.
  *
- * A rotation of the secret (secret_rotation.ts) ends all tokens.
+ * Rotating the cluster secret (secret_rotation.ts) invalidates all tokens.
  *
  * @module
  */
@@ -28,13 +28,13 @@ const BASE64_URL = { alphabet: "base64url", omitPadding: true } as const;
 const TOKEN = /^(\d{1,12})\.([\w-]{43})$/;
 const ENCODER = new TextEncoder();
 
-/** Makes a token with which a new node can join. `endMs`: when it ends, milliseconds since 1970. */
+/** Creates a join token. `endMs` is its expiry time, in Unix milliseconds. */
 export function makeJoinToken(secret: string, endMs: number): string {
   const endS = Math.ceil(endMs / 1000);
   return `${endS}.${joinKey(secret, endS).toBase64(BASE64_URL)}`;
 }
 
-/** Returns what a node claims with a token; `null` if the text is none. */
+/** Parses a join token into the claim that the node presents. Returns `null` if the token is malformed. */
 export function readJoinToken(text: string): ProvableClaim | null {
   const [, end, key] = TOKEN.exec(text) ?? [];
   if (key === undefined) return null;
@@ -49,18 +49,18 @@ function joinKey(secret: string, endS: number): Uint8Array {
   return prove(ENCODER.encode(secret), "join", [ENCODER.encode(`${endS}`)]);
 }
 
-/** What {@link ClusterKeys} need. */
+/** Dependencies of {@link ClusterKeys}. */
 export interface ClusterKeysParts {
   clock: Pick<Clock, "wallMs">;
   passwords: Pick<Passwords, "areNeeded" | "keys">;
-  /** It changes when the node joins. */
+  /** Returns the current identity, which changes when the node joins. */
   identity: () => Pick<Identity, "secret">;
-  /** The token that this node was given, to join. */
+  /** The value of `--join-token`. */
   joinToken?: string | undefined;
   rotating?: RotatingSecret;
 }
 
-/** One per node. */
+/** Provides the RPC handshake with this node's key and with the keys that it accepts from peers. */
 export class ClusterKeys implements NodeKeys {
   readonly #parts: ClusterKeysParts;
 
@@ -68,7 +68,7 @@ export class ClusterKeys implements NodeKeys {
     this.#parts = parts;
   }
 
-  /** A cluster with a password doesn't use its secret. */
+  /** The cluster secret. `undefined` if the cluster uses a password instead. */
   get rotating(): RotatingSecret | undefined {
     return this.#parts.passwords.areNeeded ? undefined : this.#parts.rotating;
   }

@@ -18,7 +18,7 @@ function keysWith({ joinToken, passwords, secret }: Known, wallMs = 0): ClusterK
   });
 }
 
-/** What `one` can prove to `other`: the name of its claim, or nothing. */
+/** Returns the kind of claim with which `one` can authenticate to `other`, if any. */
 async function proved(one: Known, other: Known, wallMs?: number): Promise<string | undefined> {
   const { key, ...claim }: ProvableClaim = await keysWith(one).own();
   const accepted = await keysWith(other, wallMs).accepted(claim);
@@ -26,7 +26,7 @@ async function proved(one: Known, other: Known, wallMs?: number): Promise<string
   return Object.entries(ClaimKind).find(([, kind]) => kind === claim.kind)![0];
 }
 
-Deno.test("ClusterKeys prove the cluster's secret to members, and to nobody else", async () => {
+Deno.test("ClusterKeys authenticates only members with the cluster secret", async () => {
   assert.equal(await proved({ secret: "s" }, { secret: "s" }), "secret");
   assert.equal(await proved({ secret: "s" }, { secret: "t" }), undefined);
   assert.equal(await proved({ secret: "s" }, {}), undefined);
@@ -34,7 +34,7 @@ Deno.test("ClusterKeys prove the cluster's secret to members, and to nobody else
   assert.equal(await proved({}, {}), undefined);
 });
 
-Deno.test("ClusterKeys accept only the password if there is one, also an old one", async () => {
+Deno.test("ClusterKeys accepts only passwords if one is set, including a previous password", async () => {
   const node = { passwords: ["new", "old"], secret: "s" };
   assert.equal(await proved({ passwords: ["old"] }, node), "password");
   assert.equal(await proved(node, { passwords: ["new"] }), "password");
@@ -44,7 +44,7 @@ Deno.test("ClusterKeys accept only the password if there is one, also an old one
   assert.equal(await proved(node, { secret: "s" }), undefined);
 });
 
-Deno.test("ClusterKeys accept a token of their cluster until it ends", async () => {
+Deno.test("ClusterKeys accepts a join token of its cluster until the token expires", async () => {
   const joinToken = makeJoinToken("s", 9000);
   assert.equal(await proved({ joinToken }, { secret: "s" }, 8999), "token");
   assert.equal(await proved({ joinToken }, { secret: "s" }, 9000), undefined);
@@ -54,7 +54,7 @@ Deno.test("ClusterKeys accept a token of their cluster until it ends", async () 
   assert.equal(await proved({ joinToken, secret: "s" }, { secret: "s" }), "secret");
 });
 
-Deno.test("readJoinToken() reads what makeJoinToken() has made, and nothing else", () => {
+Deno.test("readJoinToken() parses the output of makeJoinToken(), and rejects other input", () => {
   const token = makeJoinToken("secret", 1_766_400_000_123);
   assert.match(token, /^1766400001\.[\w-]{43}$/);
   assert.equal(readJoinToken(token)?.endS, 1_766_400_001);

@@ -1,24 +1,24 @@
 /**
- * A node's identity, in a small file beside its data: `node.json`. `node.copy` has the same content, in case the first
- * one is missing or damaged.
+ * A node's identity, stored in `node.json` in the data directory. `node.copy` has the same content, in case
+ * `node.json` is missing or corrupt.
  *
  * | key | value |
  * | --- | ----- |
- * | `format` | {@link IDENTITY_FORMAT}. Others are refused |
- * | `nodeId` | as given by `--node-id` when the directory was made |
- * | `incarnation` | UUID made with the directory |
+ * | `format` | {@link IDENTITY_FORMAT}. Other values are rejected |
+ * | `nodeId` | the value of `--node-id` when the directory was initialized |
+ * | `incarnation` | UUID generated when the directory was initialized |
  * | `clusterId` | UUID of the cluster; null until the node has created or joined one |
- * | `secret` | what the members prove to each other (cluster_keys.ts); missing: the node has no cluster yet |
- * | `rotation` | the rotation that brought `secret`, in Base64 (sealed_secret.ts); missing: it is the first one |
+ * | `secret` | the cluster secret (cluster_keys.ts); absent until the node has a cluster |
+ * | `rotation` | the rotation that introduced `secret`, in Base64 (sealed_secret.ts); absent for the initial secret |
  * | `nodeKey` | {current, previous, isRegistered}: private keys that decrypt the next secret (node_secret.ts) |
- * | `isBootstrapNode` | whether this node created the cluster, and may begin its Raft log |
- * | `peers` | [{id, host, port}]: where the other nodes were last, so that a restart finds them |
+ * | `isBootstrapNode` | whether this node created the cluster and may initialize its Raft log |
+ * | `peers` | [{id, host, port}]: last known addresses of the other nodes, used after a restart |
  * | `runs` | the directory's past node epochs (rpc/node_epochs.ts) |
- * | `hadUsers` | whether the cluster has users. After a start, the node serves nobody without a login until it has heard that there are none. Missing: false |
- * | `unfit` | why no process may use the directory any more; usually missing |
- * | `restoring` | the cluster and the moment that `walrus restore` is writing here; missing when it has finished |
- * | `awaitsBucket` | a restore has written it, and the node was never started with a bucket since; otherwise missing |
- * | `crc` | CRC-32C of this object's JSON without this key: a corrupt id must not look like another cluster's |
+ * | `hadUsers` | whether the cluster has users. If true, a restarted node requires authentication until it learns that there are none. Default: false |
+ * | `unfit` | the reason why the directory is permanently unusable; normally absent |
+ * | `restoring` | the cluster and restore point that `walrus restore` is writing; absent once it has finished |
+ * | `awaitsBucket` | set by a restore; absent once the node has been started with a bucket |
+ * | `crc` | CRC-32C of the JSON without this key, so that a corrupt id is not mistaken for another cluster's |
  *
  * @module
  */
@@ -40,9 +40,9 @@ const COPY_NAME = "node.copy";
 /** Names of both files, in the order in which they are written. */
 export const IDENTITY_FILES: readonly string[] = [COPY_NAME, FILE_NAME];
 const RESTORE_TEXT =
-  `Restore ${FILE_NAME} or its copy ${COPY_NAME} from a backup. Without one, replace the node where others have its ` +
-  `data, or print the messages (walrus dump) and put them into a new node`;
-/** Raise it when a key changes its meaning. */
+  `Restore ${FILE_NAME} or its copy ${COPY_NAME} from a backup. If there is none, replace the node if its data is ` +
+  `replicated, or export the messages with walrus dump and import them into a new node`;
+/** Format version of `node.json`. Increment it when the meaning of a key changes. */
 const IDENTITY_FORMAT = 1;
 
 /** The last known address of another node. */
@@ -59,8 +59,8 @@ export function peersOf(nodes: readonly NodeInfo[], selfId: number): PeerAddress
 }
 
 /**
- * Updates the addresses `before` with those in metadata. Nodes that metadata doesn't know yet, while this node catches
- * up, stay. Removed ones don't.
+ * Merges the registered addresses into `before`, and drops removed nodes. Nodes that are not in the local metadata yet
+ * are kept, because this node may still be catching up.
  */
 export function peersNow(
   before: readonly PeerAddress[],
@@ -91,10 +91,10 @@ export interface Identity {
 }
 
 /**
- * Reads the directory's identity, or makes a new one in an empty directory. The incarnation is durable before any other
- * node learns of it: a node that dies while it joins comes back as the same one.
+ * Reads the directory's identity, or creates one in an empty directory. The incarnation is durable before any peer
+ * learns of it, so a node that crashes while joining restarts with the same identity.
  *
- * @throws {ForeignDirectoryError} for another node's directory, another format, or if both files are damaged.
+ * @throws {ForeignDirectoryError} for another node's directory, an unsupported format, or if both files are corrupt.
  */
 export async function openIdentity(
   disk: Disk,
@@ -112,7 +112,7 @@ export async function openIdentity(
   return new IdentityFile(disk, identity);
 }
 
-/** The identity of a directory that belongs to no cluster yet. */
+/** Creates the identity of a directory that belongs to no cluster yet. */
 export function newIdentity(nodeId: number, random: Random): Identity {
   return {
     format: IDENTITY_FORMAT,
@@ -126,14 +126,14 @@ export function newIdentity(nodeId: number, random: Random): Identity {
   };
 }
 
-/** Makes the node the first one of a new cluster. */
+/** Makes the node the bootstrap node of a new cluster. */
 export function bootstrapCluster(identity: Identity, random: Random): void {
   identity.clusterId = random.uuid();
   identity.secret = newKey(random);
   identity.isBootstrapNode = true;
 }
 
-/** Reads the files; `null` in a new directory. @throws {ForeignDirectoryError} */
+/** Reads the identity. Returns `null` for a new directory. @throws {ForeignDirectoryError} */
 export async function readIdentity(disk: Disk): Promise<Identity | null> {
   const whole: Identity[] = [];
   let damage: ForeignDirectoryError | null = null;
@@ -142,19 +142,19 @@ export async function readIdentity(disk: Disk): Promise<Identity | null> {
     if (read instanceof ForeignDirectoryError) damage = read;
     else if (read !== null) whole.push(read);
   }
-  // The last file was written last. ⛔ If either has `unfit`, the directory must not be used.
+  // Prefer the file that is written last. ⛔ If either file has `unfit`, the directory must not be used.
   const identity = whole.find(({ unfit }) => unfit !== undefined) ?? whole.at(-1);
   if (identity !== undefined) return identity;
   if (damage !== null) throw damage;
   const data = (await disk.list()).find(({ name }) => isStoreFile(name));
   if (data === undefined) return null;
   throw new ForeignDirectoryError(
-    `${FILE_NAME} is missing from the data directory, which holds data (${data.name}): its node is unknown. ` +
+    `${FILE_NAME} is missing, but the data directory contains data (${data.name}), so its node is unknown. ` +
       RESTORE_TEXT,
   );
 }
 
-/** An unreadable sector counts as damage. */
+/** Reads a file. An unreadable sector is treated as corruption. */
 async function readUnlessLost(disk: Disk, name: string): Promise<Uint8Array | null> {
   try {
     return await disk.readSmall(name);
@@ -176,7 +176,7 @@ function checksumOf(identity: Identity): number {
   return crc32cByTables(bytes, 0, bytes.length, 0);
 }
 
-/** Saves changes of the identity: one write at a time, the last one wins. */
+/** Persists changes to the identity. Writes are serialized, and the last one wins. */
 export class IdentityFile {
   readonly identity: Identity;
   readonly #disk: Disk;
@@ -187,14 +187,16 @@ export class IdentityFile {
     this.identity = identity;
   }
 
-  /** Resolves when the present identity is durable. */
+  /** Resolves when the current identity is durable. */
   save(): Promise<void> {
     return this.#saving.run(() => saveIdentity(this.#disk, this.identity));
   }
 }
 
 /**
- * Returns an error if the bytes are damaged. @throws {ForeignDirectoryError} if they are intact, but of another format.
+ * Decodes an identity file. Returns an error if it is corrupt.
+ *
+ * @throws {ForeignDirectoryError} if it is intact but has an unsupported format.
  */
 function decode(bytes: Uint8Array | null, name: string): Identity | ForeignDirectoryError | null {
   if (bytes === null) return null;
@@ -205,28 +207,28 @@ function decode(bytes: Uint8Array | null, name: string): Identity | ForeignDirec
     ({ crc, ...identity } = stored);
   } catch {
     return new ForeignDirectoryError(
-      `${name} in the data directory is damaged or another program's: it is not JSON. ${RESTORE_TEXT}`,
+      `${name} in the data directory is corrupt or was written by another program: it is not JSON. ${RESTORE_TEXT}`,
     );
   }
   const expected = checksumOf(identity);
   if (crc !== expected) {
     return new ForeignDirectoryError(
-      `${name} in the data directory is damaged: its checksum is ${crc}, not ${expected}. ${RESTORE_TEXT}`,
+      `${name} in the data directory is corrupt: its checksum is ${crc}, expected ${expected}. ${RESTORE_TEXT}`,
     );
   }
   if (identity.format === IDENTITY_FORMAT) return identity;
   throw new ForeignDirectoryError(
-    `the data directory has format ${identity.format}, this program reads ${IDENTITY_FORMAT}`,
+    `the data directory has format ${identity.format}, but this version supports only format ${IDENTITY_FORMAT}`,
   );
 }
 
 /** @throws {ForeignDirectoryError} if the directory belongs to another node, or must not be used. */
 function mustBeUsable(identity: Identity, nodeId: number): void {
-  // ⛔ It would serve a part of the data, and give the offsets of the rest to new messages.
+  // ⛔ The node would serve incomplete data, and reuse the offsets of the missing messages.
   if (identity.restoring !== undefined) {
     throw new ForeignDirectoryError(
-      "a restore into the data directory has not finished: run the same walrus restore again. " +
-        "It keeps what it has downloaded",
+      "a restore into the data directory has not finished: run the same walrus restore command again. " +
+        "It reuses the data already downloaded",
     );
   }
   if (identity.nodeId !== nodeId) {
@@ -235,7 +237,7 @@ function mustBeUsable(identity: Identity, nodeId: number): void {
         `use --node-id ${identity.nodeId} or another --data-dir`,
     );
   }
-  // ⛔ What the directory has forgotten is lost, even if no other node can notice it any more.
+  // ⛔ The directory's data loss is permanent, even if no peer can detect it any more.
   if (identity.unfit !== undefined) {
     throw new ForeignDirectoryError(`${identity.unfit}. ${preserveDirectoryAdvice(nodeId)}`);
   }

@@ -7,7 +7,7 @@ function newDrive(): SimDrive {
   return new SimDrive({ clock: new SimClock(), random: new SeededRandom("identity") });
 }
 
-Deno.test("openIdentity() makes an identity once, and reads it with later changes", async () => {
+Deno.test("openIdentity() creates an identity once, and reads back later changes", async () => {
   const drive = newDrive();
   const disk = drive.mount();
   const made = await openIdentity(disk, 3, new SeededRandom("node"));
@@ -20,7 +20,7 @@ Deno.test("openIdentity() makes an identity once, and reads it with later change
 Deno.test("openIdentity() binds a directory to its node id once it belongs to a cluster", async () => {
   const disk = newDrive().mount();
   const first = await openIdentity(disk, 3, new SeededRandom("node"));
-  // A cluster that refused the first id may know the incarnation.
+  // A cluster that rejected the first id may have recorded the incarnation.
   const second = await openIdentity(disk, 4, new SeededRandom("another"));
   assert.equal(second.identity.nodeId, 4);
   assert.notEqual(second.identity.incarnation, first.identity.incarnation);
@@ -29,7 +29,7 @@ Deno.test("openIdentity() binds a directory to its node id once it belongs to a 
   await assert.rejects(openIdentity(disk, 3, new SeededRandom("node")), /belongs to node 4, not 3/);
 });
 
-Deno.test("openIdentity() needs only one of the two files, and refuses data without both", async () => {
+Deno.test("openIdentity() needs only one of the two files, and rejects data that has neither", async () => {
   const drive = newDrive();
   const disk = drive.mount();
   const random = new SeededRandom("node");
@@ -50,7 +50,7 @@ Deno.test("openIdentity() needs only one of the two files, and refuses data with
   );
 });
 
-Deno.test("openIdentity() refuses a file with any flipped bit, if there is no copy", async () => {
+Deno.test("openIdentity() detects any flipped bit if there is no copy", async () => {
   const drive = newDrive();
   const disk = drive.mount();
   await openIdentity(disk, 3, new SeededRandom("node"));
@@ -66,7 +66,7 @@ Deno.test("openIdentity() refuses a file with any flipped bit, if there is no co
   }
 });
 
-Deno.test("openIdentity() refuses an unusable directory, and says what to do", async () => {
+Deno.test("openIdentity() rejects an unusable directory with advice", async () => {
   const disk = newDrive().mount();
   const made = await openIdentity(disk, 3, new SeededRandom("node"));
   made.identity.unfit = "it has forgotten a vote";

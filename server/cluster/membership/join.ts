@@ -1,5 +1,5 @@
 /**
- * How a node joins a cluster: the joining side, and the side that admits it.
+ * The protocol by which a node joins a cluster: the joining side and the admitting side.
  *
  * @module
  */
@@ -46,26 +46,26 @@ import {
   sealSecret,
 } from "./sealed_secret.ts";
 
-/** Time limit for one attempt to join, milliseconds. */
+/** Timeout for one join attempt, in milliseconds. */
 const JOIN_TIMEOUT_MS = 5000;
-/** Time limit to check the joining node's address, milliseconds. */
+/** Timeout for the reachability check of the joining node, in milliseconds. */
 const REACH_TIMEOUT_MS = 2000;
-/** Pause between two attempts, milliseconds. */
+/** Backoff between join attempts, in milliseconds. */
 const JOIN_RETRY_MS = 250;
-/** After so many attempts the log says again what a node waits for. */
+/** Number of attempts between log lines that report why the node is waiting. */
 const LOGGED_ATTEMPTS = 20;
 
-/** What a joining node gets. */
+/** The response to a join request. */
 export interface JoinResponse {
   clusterId: string;
-  /** What its members prove to each other (cluster_keys.ts). */
+  /** The cluster secret (cluster_keys.ts), encrypted for the joining node. */
   secret: SealedSecret;
-  /** The rotation that brought the secret; empty if there was none. */
+  /** The rotation that introduced the secret. Empty for the initial secret. */
   rotation: Uint8Array;
   nodes: NodeInfo[];
 }
 
-/** The request is a `nodeInfo` (metadata/command.ts). The handler decodes it after it has checked the caller's version. */
+/** The request is a `nodeInfo` (metadata/command.ts). The handler checks the caller's version before decoding it. */
 export const JOIN_RPC = defineService("membership", {
   join: rpc<Uint8Array, JoinResponse>({
     request: RAW,
@@ -77,38 +77,38 @@ export const JOIN_RPC = defineService("membership", {
 });
 
 /**
- * Logs the cluster that a node belongs to. Warns if the node was first started without `--join`, and so has a cluster
- * of its own.
+ * Logs the id of the node's cluster. Warns that `--join` is ignored if the node was first started without it and has
+ * bootstrapped its own cluster.
  */
 export function logExistingMembership(
   logger: Logger,
   { clusterId, peers }: Pick<Identity, "clusterId" | "peers">,
   join: Address | null,
 ): void {
-  logger.log("info", "belongs to a cluster", { cluster: clusterId });
+  logger.log("info", "found an existing cluster membership", { cluster: clusterId });
   if (join === null || peers.length > 0) return;
   logger.log(
     "warn",
-    "this node is a cluster of its own and does not join another: that takes an empty --data-dir",
+    "ignoring --join because the node has already bootstrapped its own cluster: use an empty --data-dir to join another",
     { join: formatAddress(join) },
   );
 }
 
-/** What a joining node needs. */
+/** Dependencies of a joining node. */
 export interface JoinParts {
   peers: Pick<Peers, "callAddress">;
   clock: Clock;
   logger: Logger;
-  /** Ends the attempts, which throw its reason. */
+  /** Cancels the attempts, which then throw the abort reason. */
   signal: AbortSignal;
 }
 
 /**
- * Whether a node at one of these addresses belongs to a cluster. Resolves when one of them does, or when most of them, this
- * node included, have none.
+ * Returns whether a node at one of these addresses belongs to a cluster. Resolves when one of them does, or when a
+ * majority, including this node, has no cluster.
  *
- * ⛔ Not earlier, however long it takes. After a power cut this node may be the first that runs again, and have lost its disk.
- * It would make a second cluster, and acknowledge messages there.
+ * ⛔ There is no timeout. After a power failure, this node may be the first to restart and may have lost its disk. It
+ * would then bootstrap a second cluster and acknowledge messages there.
  */
 export async function isClusterAt(
   parts: JoinParts,
@@ -116,14 +116,14 @@ export async function isClusterAt(
 ): Promise<boolean> {
   const { clock, logger, signal } = parts;
   for (let attempt = 0;; attempt++) {
-    const answers = await Promise.allSettled(addresses.map((one) => isMemberAt(parts, one)));
-    const told = answers.flatMap((answer) => answer.status === "fulfilled" ? [answer.value] : []);
-    if (told.includes(true)) return true;
-    if (2 * (told.length + 1) > addresses.length + 1) return false;
+    const results = await Promise.allSettled(addresses.map((one) => isMemberAt(parts, one)));
+    const reported = results.flatMap((result) => result.status === "fulfilled" ? [result.value] : []);
+    if (reported.includes(true)) return true;
+    if (2 * (reported.length + 1) > addresses.length + 1) return false;
     if (attempt % LOGGED_ATTEMPTS === 0) {
-      const text = "waiting for most nodes in --join: one of them may have a cluster already";
-      const reasons = answers.flatMap((answer) =>
-        answer.status === "rejected" ? [(answer.reason as Error).message] : []
+      const text = "waiting for a majority of the nodes in --join; a cluster may already exist";
+      const reasons = results.flatMap((result) =>
+        result.status === "rejected" ? [(result.reason as Error).message] : []
       );
       logger.log(attempt === 0 ? "info" : "warn", text, { reasons: reasons.join("; ") });
     }
@@ -131,7 +131,7 @@ export async function isClusterAt(
   }
 }
 
-/** Whether the node there belongs to a cluster. Rejects if it doesn't tell. */
+/** Returns whether the node at `address` belongs to a cluster. Rejects if that cannot be determined. */
 async function isMemberAt({ peers }: JoinParts, address: Address): Promise<boolean> {
   try {
     await DISCOVERY_RPC.knownAddresses.callAddress(peers, address, undefined, {
@@ -147,25 +147,25 @@ async function isMemberAt({ peers }: JoinParts, address: Address): Promise<boole
   }
 }
 
-/** Joins the cluster of the members at `addresses`. @throws {RejectedError} if the cluster refuses this node. */
+/** Joins the cluster of the members at `addresses`. @throws {RejectedError} if the cluster rejects this node. */
 export async function joinCluster(
   identity: Identity,
   parts: JoinParts,
   { addresses, self }: { addresses: readonly Address[]; self: NodeInfo },
 ): Promise<void> {
-  const reply = await requestJoin(parts, addresses, self);
-  const secret = openSecret(reply.secret, [identity.nodeKey.current]);
+  const response = await requestJoin(parts, addresses, self);
+  const secret = openSecret(response.secret, [identity.nodeKey.current]);
   if (secret === null) {
-    throw new RejectedError("the cluster's secret is not encrypted for this node");
+    throw new RejectedError("the cluster secret is not encrypted for this node");
   }
-  identity.clusterId = reply.clusterId;
+  identity.clusterId = response.clusterId;
   identity.secret = secret;
-  if (reply.rotation.length > 0) identity.rotation = reply.rotation.toBase64();
-  identity.peers = peersOf(reply.nodes, self.id);
-  parts.logger.log("info", "joined a cluster", { cluster: reply.clusterId });
+  if (response.rotation.length > 0) identity.rotation = response.rotation.toBase64();
+  identity.peers = peersOf(response.nodes, self.id);
+  parts.logger.log("info", "joined a cluster", { cluster: response.clusterId });
 }
 
-/** Asks the members in turn until one replies. @throws {RejectedError} if the cluster refuses this node. */
+/** Tries the members round-robin until one responds. @throws {RejectedError} if the cluster rejects this node. */
 export async function requestJoin(
   parts: JoinParts,
   addresses: readonly Address[],
@@ -179,11 +179,11 @@ export async function requestJoin(
       });
     } catch (error) {
       if (errorCodeOf(error) === "refused") throw new RejectedError((error as Error).message);
-      // Each address has its turn: the others' reasons may be the ones that somebody must know.
+      // Log one attempt per address, because any of the errors may be the one that the operator needs.
       if (attempt % LOGGED_ATTEMPTS < addresses.length) {
-        // All may have been started together. But a reason that stays needs somebody.
+        // Early failures are normal when all nodes start together. Persistent failures need the operator's attention.
         const level = attempt < addresses.length ? "info" : "warn";
-        parts.logger.log(level, "waiting for the cluster to let this node in", {
+        parts.logger.log(level, "waiting to join the cluster", {
           member: formatAddress(address),
           reason: (error as Error).message,
         });
@@ -193,7 +193,7 @@ export async function requestJoin(
   }
 }
 
-/** What a new node gets from the cluster. */
+/** The cluster state from which a join response is built. */
 export interface JoinedCluster {
   readonly clusterId: string;
   readonly secret: Pick<NodeSecret, "generation" | "rotation" | "secret">;
@@ -207,19 +207,19 @@ export function serveJoin(
   const { metadata, peers, raft } = parts;
   return serve(JOIN_RPC, {
     join: async (body, caller) => {
-      // Check it here: the leader may get the call from this node, whose program may have another version.
+      // Check the version before forwarding, because the leader sees only this node's version.
       const tooOld = tooOldText(caller, metadata.state.format);
       if (tooOld !== null) throw new RejectedError(tooOld);
       const ownBody = body.slice();
-      if (!caller.isProved) await mustBeOpen(metadata);
-      // ⛔ A connection with the old secret stays open for a moment after a rotation. It must not get the new one.
+      if (!caller.isAuthenticated) await mustBeOpen(metadata);
+      // ⛔ A connection that used the old secret stays open briefly after a rotation. It must not receive the new one.
       if (caller.session && caller.session.generation < parts.cluster.secret.generation) {
-        throw new UnavailableError("the nodes' secret was replaced just now: try again");
+        throw new UnavailableError("the cluster secret has just been rotated: retry");
       }
       const { role, leader } = raft.status;
       if (role === "leader") return await admitNewNode(parts, decodeField(nodeInfo, ownBody));
       if (leader === null) {
-        throw new UnavailableError("the cluster has no leader now: try again later");
+        throw new UnavailableError("the cluster has no Raft leader: retry later");
       }
       return await JOIN_RPC.join.call(peers, leader, ownBody);
     },
@@ -227,16 +227,16 @@ export function serveJoin(
 }
 
 /**
- * ⛔ The handshake has let a stranger in since this node knows of no users. It may have missed the first one, and whoever
- * joins gets the cluster's secret.
+ * ⛔ The handshake admitted an unauthenticated peer because the local metadata has no users. That metadata may be
+ * stale, and a joining node receives the cluster secret, so check again after a refresh.
  */
 async function mustBeOpen(metadata: Metadata): Promise<void> {
   await metadata.refresh();
   if (metadata.state.users.byName.size === 0) return;
-  throw new UnavailableError("the cluster has got its first user just now: try again");
+  throw new UnavailableError("the cluster's first user has just been created: retry");
 }
 
-/** Admits a node, on the Raft leader: registers it, and makes it a learner. */
+/** Registers a new node and adds it as a learner. Runs on the Raft leader. */
 export async function admitNewNode(
   parts: {
     raft: RaftNode;
@@ -253,27 +253,27 @@ export async function admitNewNode(
   };
   const { clusterId, random, secret } = cluster, { generation } = secret;
   const { publicKey = "" } = node;
-  // ⛔ With an invalid key in metadata, no rotation would succeed.
+  // ⛔ An invalid key in metadata would make every rotation fail.
   if (!isPublicKey(publicKey)) throw new RejectedError(`node ${node.id} has no valid public key`);
-  // Check this first: it takes a while, and members may change meanwhile.
+  // Check reachability first, because it is slow and the membership may change meanwhile.
   if (!metadata.state.nodes.has(node.id)) await mustBeReachable(parts.peers, node);
-  // Decide by everything that is committed: nobody checks the decision again.
+  // Decide on up-to-date metadata, because the decision is not validated again.
   await metadata.refresh({ timeoutMs: JOIN_TIMEOUT_MS });
   const known = metadata.state.nodes.get(node.id);
   if (known && known.incarnation !== node.incarnation) {
     throw new RejectedError(otherDiskText(known, node.incarnation));
   }
-  // ⛔ A removed id leaves metadata before it leaves Raft. If another disk were admitted in between, Raft would take its
-  // empty log for that of a voter that has acknowledged entries and voted.
+  // ⛔ A removed id leaves metadata before it leaves Raft. If a new data directory were admitted in between, Raft would
+  // treat its empty log as that of a voter that has acknowledged entries and voted.
   if (!known && isMember()) {
-    throw new UnavailableError(`node id ${node.id} is still being removed: try again later`);
+    throw new UnavailableError(`node id ${node.id} is still being removed: retry later`);
   }
   if (secret.generation !== generation) {
-    throw new UnavailableError("the nodes' secret was replaced just now: try again");
+    throw new UnavailableError("the cluster secret has just been rotated: retry");
   }
   await metadata.propose({ kind: "registerNode", ...node }, { timeoutMs: JOIN_TIMEOUT_MS });
-  // ⛔ Also for a member: its configuration may not be committed yet. If this leader died now, the next one would not know
-  // the node. That would have its reply, and would never ask again.
+  // ⛔ Do this for an existing member too, because its configuration may be uncommitted. If this leader then failed,
+  // the next leader would not have the node, and the node would never retry after a successful response.
   await raft.addLearner(node.id, { timeoutMs: JOIN_TIMEOUT_MS });
   return {
     clusterId,
@@ -284,8 +284,8 @@ export async function admitNewNode(
 }
 
 /**
- * Checks that other nodes can reach the new one at its address. Otherwise it would still get replicas, and in a small
- * cluster every append would wait for it in vain. An address like 127.0.0.1 leads each other node to itself.
+ * Checks that the new node is reachable at its advertised address. An unreachable node would still be assigned
+ * replicas, and in a small cluster every append would wait for it. With 127.0.0.1, each peer would connect to itself.
  */
 async function mustBeReachable(
   peers: Pick<Peers, "callAddress">,
@@ -297,13 +297,13 @@ async function mustBeReachable(
     .then(() => null, (error) => error);
   const isMember = failure === null || failure instanceof RemoteError ||
     (failure instanceof HandshakeRejectedError && failure.byOther?.code === RejectionCode.sameId);
-  // The new node itself refuses the visit, since it belongs to no cluster yet. That is the expected result.
+  // A rejection is the expected result, because the new node belongs to no cluster yet.
   if (!isMember && !(failure instanceof PeerUnavailableError)) return;
   throw new UnavailableError(
-    `node ${id} says that others reach it at ${formatAddress(address)}, but ` +
+    `node ${id} advertises the address ${formatAddress(address)}, but ` +
       `${
-        isMember ? "another node is there" : "it can't be reached there"
-      }: start it with the right ` +
+        isMember ? "another node is listening there" : "it is unreachable there"
+      }: start it with the correct ` +
       `--raft-advertise-host`,
   );
 }

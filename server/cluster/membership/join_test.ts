@@ -34,12 +34,12 @@ function nodeOf(incarnation: string): NodeInfo {
   };
 }
 
-/** Results of a visit to a joining node, and to the leader itself. */
+/** Results of the reachability check against a joining node, and against the leader itself. */
 function refusal(code: keyof typeof RejectionCode) {
   return new HandshakeRejectedError("no", {
     reason: "no",
     code: RejectionCode[code],
-    isProved: false,
+    isAuthenticated: false,
   });
 }
 
@@ -80,20 +80,20 @@ Deno.test("admitNewNode() registers a node and makes it a learner, once", async 
   assert.deepEqual(done, ["registerNode", "add learner 3"]);
 });
 
-Deno.test("admitNewNode() replies again to a member that died before the first reply, once the leader has committed that it is one", async () => {
+Deno.test("admitNewNode() responds to a retried join only after the membership is committed", async () => {
   const { admitNewNode, raft } = setUp([1, 2, 3], [nodeOf("a")]);
   await admitNewNode(nodeOf("a"));
   raft.addLearner = () => Promise.reject(new RaftTimeoutError("not committed yet"));
   await assert.rejects(admitNewNode(nodeOf("a")), /not committed yet/);
 });
 
-Deno.test("admitNewNode() refuses another disk while the id is still a Raft member", async () => {
+Deno.test("admitNewNode() rejects a new directory while its id is still a Raft member", async () => {
   const { done, admitNewNode } = setUp([1, 2, 3], []);
   await assert.rejects(admitNewNode(nodeOf("b")), UnavailableError);
   assert.deepEqual(done, []);
 });
 
-Deno.test("admitNewNode() refuses another disk if the id became a Raft member during the address check", async () => {
+Deno.test("admitNewNode() rejects a new directory whose id became a Raft member during the address check", async () => {
   const members = [1, 2];
   const { done, admitNewNode, visited } = setUp(members, []);
   visited.then = () => void members.push(3);
@@ -101,26 +101,26 @@ Deno.test("admitNewNode() refuses another disk if the id became a Raft member du
   assert.deepEqual(done, []);
 });
 
-Deno.test("admitNewNode() refuses another disk with the id of a member", async () => {
+Deno.test("admitNewNode() rejects a new directory with the id of a member", async () => {
   const { done, admitNewNode } = setUp([1, 2, 3], [nodeOf("a")]);
   await assert.rejects(admitNewNode(nodeOf("b")), (error) => {
-    return error instanceof RejectedError && /another data directory/.test(error.message);
+    return error instanceof RejectedError && /different data directory/.test(error.message);
   });
   assert.deepEqual(done, []);
 });
 
-Deno.test("admitNewNode() refuses a node that can't be reached at its address", async () => {
+Deno.test("admitNewNode() rejects a node that is unreachable at its advertised address", async () => {
   for (const visit of [refusal("sameId"), new PeerUnavailableError("refused")]) {
     const { done, admitNewNode } = setUp([1], [], visit);
     await assert.rejects(
       admitNewNode(nodeOf("a")),
-      /others reach it at n3:6000.*--raft-advertise-host/,
+      /advertises the address n3:6000.*--raft-advertise-host/,
     );
     assert.deepEqual(done, []);
   }
 });
 
-Deno.test("requestJoin() warns if it is still refused after some seconds, and continues to ask", async () => {
+Deno.test("requestJoin() warns after a few seconds of rejections, and keeps retrying", async () => {
   const clock = new SimClock();
   const end = new AbortController();
   const lines: string[] = [];
@@ -138,7 +138,7 @@ Deno.test("requestJoin() warns if it is still refused after some seconds, and co
   assert.deepEqual(lines, ["info no", "warn no"]);
 });
 
-Deno.test("requestJoin() logs what each address answers", async () => {
+Deno.test("requestJoin() logs the error from each address", async () => {
   const clock = new SimClock();
   const end = new AbortController();
   const lines: string[] = [];
@@ -157,16 +157,16 @@ Deno.test("requestJoin() logs what each address answers", async () => {
   assert.deepEqual(lines, ["info n1", "info n2", "warn n1", "warn n2"]);
 });
 
-Deno.test("isClusterAt() decides only when most nodes say that they have none", async () => {
+Deno.test("isClusterAt() returns false only when a majority reports no cluster", async () => {
   const member = new RemoteError(16, "not now", new Uint8Array(0));
   const unknown = new PeerUnavailableError("nobody is there");
-  const result = async (...answers: Error[]) => {
+  const result = async (...results: Error[]) => {
     const clock = new SimClock();
     const end = new AbortController();
-    const callAddress = ({ port }: { port: number }) => Promise.reject(answers[port]!);
+    const callAddress = ({ port }: { port: number }) => Promise.reject(results[port]!);
     const parts = { clock, logger: silentLogger, peers: { callAddress }, signal: end.signal };
     clock.after(60_000, () => end.abort("waits"));
-    const addresses = answers.map((_, port) => ({ host: "n", port }));
+    const addresses = results.map((_, port) => ({ host: "n", port }));
     return await clock.settle(isClusterAt(parts, addresses).catch((reason) => reason));
   };
   assert.equal(await result(), false);
@@ -175,7 +175,7 @@ Deno.test("isClusterAt() decides only when most nodes say that they have none", 
   assert.equal(await result(refusal("noCluster"), refusal("needsToken")), true);
   assert.equal(await result(unknown, unknown), "waits");
   assert.equal(await result(unknown), "waits");
-  // The password or the version may be wrong: it may be a member.
+  // A node that rejects the password or the version may still be a member.
   assert.equal(await result(refusal("notNow"), refusal("notNow")), "waits");
 });
 
@@ -188,19 +188,19 @@ Deno.test("logExistingMembership() warns if a node with --join has a cluster of 
     logExistingMembership({ ...silentLogger, log }, { clusterId: "c", peers }, to);
     return lines.join();
   };
-  assert.match(warningsOf([], join), /does not join another.*empty --data-dir/);
+  assert.match(warningsOf([], join), /ignoring --join.*empty --data-dir/);
   assert.equal(warningsOf([], null), "");
   assert.equal(warningsOf([peer], join), "");
 });
 
-Deno.test("join refuses a node whose program can't read the cluster's metadata", async () => {
+Deno.test("join rejects a node that does not support the metadata version", async () => {
   const parts = { metadata: { state: { format: 4 } } } as Parameters<typeof serveJoin>[0];
-  const caller = { nodeId: 5, incarnation: "disk", nodeEpoch: "", isProved: true, version: 3 };
+  const caller = { nodeId: 5, incarnation: "disk", nodeEpoch: "", isAuthenticated: true, version: 3 };
   await assert.rejects(
     async () => await serveJoin(parts).join!.dispatch(new Uint8Array(0), caller),
     {
       name: "RejectedError",
-      message: /^node 5 runs an older program, .*: upgrade node 5$/,
+      message: /^node 5 supports metadata up to .*: upgrade node 5$/,
     },
   );
 });

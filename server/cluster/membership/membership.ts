@@ -1,7 +1,7 @@
 /**
- * Keeps membership up to date. Each node registers its addresses and its node epoch. The Raft leader also promotes
- * learners that have caught up, spreads the voters over zones (`placement/voters.ts`), and raises the metadata format when
- * every node can read it. Failed steps are repeated.
+ * Keeps cluster membership up to date. Each node registers its addresses and its node epoch. The Raft leader also
+ * promotes learners that have caught up, spreads the voters across zones (`placement/voters.ts`), and upgrades the
+ * metadata version when every node supports it. Failed steps are retried.
  *
  * @module
  */
@@ -12,22 +12,22 @@ import type { BackgroundJob, BackgroundJobs } from "../../common/mod.ts";
 import { type Metadata, METADATA_FORMAT, type NodeInfo, nodeInfo } from "../../metadata/mod.ts";
 import { chooseVoters, Topology } from "../placement/mod.ts";
 
-/** How often unfinished steps are repeated, besides at changes of Raft, milliseconds. */
+/** Retry interval for unfinished steps, in milliseconds. A change of Raft status also triggers a retry. */
 const CHECK_MS = 200;
-/** A learner that lacks at most so many entries of the log has caught up. */
+/** Maximum lag, in Raft entries, at which a learner counts as caught up. */
 const CAUGHT_UP_ENTRIES = 64;
-/** The newest metadata format, and since which protocol version nodes can read it. */
+/** The newest metadata version, and the first protocol version that supports it. */
 const NEWEST_FORMAT = { format: METADATA_FORMAT, sinceVersion: 1 };
-/** A node that is being removed doesn't hold up a new format after so much silence, milliseconds. */
+/** Time without contact after which a draining node no longer blocks a metadata upgrade, in milliseconds. */
 const DOWN_AFTER_MS = 5000;
-/** A voter that was heard within this time is live, milliseconds. Idle connections ping four times a second. */
+/** Maximum time since the last contact with a live voter, in milliseconds. Idle connections ping every 250 ms. */
 const LIVE_WITHIN_MS = 1000;
-/** How long a node without a leader waits before it asks for the other nodes' addresses, each time, milliseconds. */
+/** Interval at which a node without a Raft leader runs peer discovery, in milliseconds. */
 const FIND_EVERY_MS = 2000;
-/** Time limit for one proposal or configuration change, milliseconds. */
+/** Timeout for one proposal or configuration change, in milliseconds. */
 const CHANGE_TIMEOUT_MS = 3000;
 
-/** What membership needs. */
+/** Dependencies of {@link Membership}. */
 export interface MembershipParts {
   raft: RaftNode;
   metadata: Metadata;
@@ -35,17 +35,17 @@ export interface MembershipParts {
   clock: Clock;
   logger: Logger;
   self: NodeInfo;
-  /** The protocol version of a node, from its handshake; 0 if there was none. */
+  /** Returns a node's protocol version from its handshake, or 0 if there was no handshake. */
   versionOf: (node: number) => number;
-  /** How long a node has been silent, at most since this one's start, milliseconds. */
+  /** Returns the time since the last contact with a node, capped at this node's uptime, in milliseconds. */
   silentMs: (node: number) => number;
-  /** Asks for the addresses of the other nodes. Never fails. */
+  /** Runs peer discovery. Never rejects. */
   findPeers: () => Promise<void>;
   /** Default: {@link NEWEST_FORMAT}. */
   newestFormat?: typeof NEWEST_FORMAT;
 }
 
-/** One per node. */
+/** Registers this node in metadata. On the Raft leader, it also manages the voters and the metadata version. */
 export class Membership {
   readonly #parts: MembershipParts;
   readonly #newestFormat: typeof NEWEST_FORMAT;
@@ -54,7 +54,7 @@ export class Membership {
   #isBusy = false;
   #isStopped = false;
   #announced: (() => void)[] = [];
-  /** Given up nodes that were logged. */
+  /** Nodes that were declared lost and have already been logged. */
   readonly #declaredLost: Set<number> = new Set();
   #registered: (() => void)[] = [];
   #findAtMs: number;
@@ -80,19 +80,19 @@ export class Membership {
     this.#timer?.cancel();
   }
 
-  /** Resolves when metadata here has this node's present addresses and node epoch. */
+  /** Resolves when the local metadata has this node's current addresses and node epoch. */
   announced(): Promise<void> {
     if (this.#isAnnounced()) return Promise.resolve();
     return new Promise((resolve) => this.#announced.push(resolve));
   }
 
-  /** Resolves when metadata has this node epoch: then the cluster takes it for the latest one. */
+  /** Resolves when metadata has this node epoch, which makes it the node's latest epoch for the cluster. */
   registered(): Promise<void> {
     if (this.#isRegistered()) return Promise.resolve();
     return new Promise((resolve) => this.#registered.push(resolve));
   }
 
-  /** Call when metadata of nodes has changed. Each node logs those that were given up, since that is final. */
+  /** Handles a change to the nodes in metadata. Every node logs those declared lost, because that is irreversible. */
   nodesChanged(): void {
     this.#handleAnnounced();
     const { metadata, logger } = this.#parts;
@@ -105,19 +105,19 @@ export class Membership {
       this.#declaredLost.add(node);
       logger.log(
         "warn",
-        "a node was given up: STATE shows which segments may have lost entries (may_have_lost)",
+        "a node was declared lost: STATE lists the segments with possible data loss (may_have_lost)",
         {
-          given_up: node,
+          lostNode: node,
         },
       );
     }
-    // A new format may have room for more about this node.
+    // A newer metadata version may store more fields of this node.
     if (!this.#isAnnounced()) this.raftChanged();
-    // A node may be in another zone now.
+    // A node may have moved to another zone.
     else if (this.#hasWrongVoters()) this.#armIfUnfinished();
   }
 
-  /** Call when Raft's status has changed: there may be something to do. */
+  /** Handles a change of Raft status by running any pending step. */
   raftChanged(): void {
     if (!this.#isStopped) this.#check();
   }
@@ -131,13 +131,13 @@ export class Membership {
       await this.#job.track(this.#act());
       this.#handleAnnounced();
     } catch {
-      // The job has the error, and the timer repeats the step.
+      // The job has recorded the error, and the timer retries the step.
     } finally {
       this.#isBusy = false;
     }
   }
 
-  /** Steps may fail, and Raft doesn't report the progress of learners: so check again later. */
+  /** Schedules another check if work remains. Steps may fail, and Raft has no event for a learner's progress. */
   #armIfUnfinished(): void {
     if (this.#timer !== null || this.#isStopped) return;
     if (this.#isAnnounced() && !this.#hasWrongVoters() && !this.#hasOldFormat()) return;
@@ -162,20 +162,20 @@ export class Membership {
     if (this.#canRaiseFormat()) {
       const { format } = this.#newestFormat;
       await metadata.propose({ kind: "raiseFormat", format }, { timeoutMs: CHANGE_TIMEOUT_MS });
-      logger.log("info", "all nodes are upgraded: there is no way back to older versions", {
+      logger.log("info", "upgraded the metadata version; downgrade is no longer possible", {
         metadataFormat: format,
       });
     }
     if (raft.isLeader) await this.#changeVoters();
   }
 
-  /** Takes one step towards the voters that the zones need. */
+  /** Makes one configuration change toward the target set of voters. */
   async #changeVoters(): Promise<void> {
     const { logger, raft } = this.#parts;
     const { voters } = raft.status.config;
     const { demote, promote } = this.#voterChange((id) => this.#isCaughtUp(id));
     const staying = voters.filter((id) => !demote.includes(id));
-    // ⛔ Z4. A live voter keeps its vote while another one is down or leaves. Otherwise the majority would shrink twice.
+    // ⛔ Z4. Do not demote a live voter while another is down or draining. The majority would lose two votes.
     const isSafe = () =>
       [...staying, ...promote].every((id) => this.#mayVote(id) && this.#isLive(id));
     if (demote.length > 0 && isSafe()) {
@@ -183,21 +183,21 @@ export class Membership {
         timeoutMs: CHANGE_TIMEOUT_MS,
         isWanted: isSafe,
       });
-      return logger.log("info", "changed the voters, to spread them over zones", {
+      return logger.log("info", "changed the voters to spread them across zones", {
         promoted: promote.join(),
         demoted: demote.join(),
       });
     }
     const [learner] = promote;
     if (learner === undefined || voters.length >= MAX_VOTERS) return;
-    // ⛔ This may have to wait, and the node may be removed meanwhile. It would stop, and its vote would be missing
-    // forever: of two nodes, the other one could never commit anything again.
+    // ⛔ The promotion may wait, and the node may be removed meanwhile. It would then stop and never vote, so a
+    // two-node cluster could never commit again.
     const isWanted = () => this.#mayVote(learner);
     await raft.promote(learner, { timeoutMs: CHANGE_TIMEOUT_MS, isWanted });
     logger.log("info", "promoted a learner to voter", { learner });
   }
 
-  /** Doesn't wait: a leader may appear meanwhile. */
+  /** Starts peer discovery if it is due. Does not wait for it, because a leader may be elected meanwhile. */
   #maybeFindPeers(): void {
     const { clock, findPeers } = this.#parts;
     if (clock.nowMs() < this.#findAtMs) return;
@@ -222,9 +222,9 @@ export class Membership {
   }
 
   /**
-   * ⛔ A node stops if it can't read a command that it must apply. So all nodes must be able to, including absent ones.
-   * Exceptions are nodes that are being removed and are silent. Otherwise a node that died before the upgrade could
-   * never be given up, since that needs a newer format.
+   * ⛔ A node stops if it cannot decode a committed command, so every node must support the new version, including
+   * nodes that are down. Unresponsive draining nodes are exempt. Otherwise a node that failed before the upgrade could
+   * never be declared lost, because that requires a newer metadata version.
    */
   #canRaiseFormat(): boolean {
     const { metadata, versionOf, silentMs } = this.#parts;
@@ -242,7 +242,7 @@ export class Membership {
     return promote.length + demote.length > 0;
   }
 
-  /** The difference between the voters and those that should vote. `isReady`: whether a learner may be chosen. */
+  /** Returns the difference between the current and the target voters. `isReady` selects the eligible learners. */
   #voterChange(isReady: (learner: number) => boolean): { promote: number[]; demote: number[] } {
     const { metadata, raft, self } = this.#parts;
     const { learners, voters } = raft.status.config;
@@ -255,7 +255,7 @@ export class Membership {
     };
   }
 
-  /** A node that is being removed has lost its vote, and must not get it back. */
+  /** Whether the node may be a voter. A draining node must not regain its vote. */
   #mayVote(id: number): boolean {
     const { draining, nodes } = this.#parts.metadata.state;
     return nodes.has(id) && !draining.has(id);
@@ -264,12 +264,12 @@ export class Membership {
   #isCaughtUp(learner: number): boolean {
     const { progress, committed } = this.#parts.raft.status;
     const known = progress.get(learner);
-    // A dead learner may have caught up, since metadata changes rarely. As a voter it would only be missing.
+    // Metadata changes rarely, so a dead learner may appear caught up. Promoting it would weaken the quorum.
     return known !== undefined && known.recentlyActive && known.match > 0 &&
       known.match + CAUGHT_UP_ENTRIES >= committed;
   }
 
-  /** A node whose disk hangs is still heard. But it lacks the entry that made the change necessary. */
+  /** Also checks the match index, because a node with a stalled disk stays in contact but lacks the latest entry. */
   #isLive(node: number): boolean {
     const { raft: { status }, self, silentMs } = this.#parts;
     const match = status.progress.get(node)?.match ?? 0;
@@ -277,7 +277,7 @@ export class Membership {
   }
 }
 
-/** What the cluster knows of a node, to compare it. */
+/** Serializes a node's registration for comparison. */
 function textOf(node: NodeInfo): string {
   return String(encodeField(nodeInfo, node));
 }

@@ -11,10 +11,10 @@ function nodeInfo(id: number): NodeInfo {
   return { id, incarnation: `disk-${id}`, nodeEpoch: `nodeEpoch-${id}`, ...address };
 }
 
-/** The format and the protocol version of a later release. */
+/** The metadata version and protocol version of a future release. */
 const NEXT = { format: 2, sinceVersion: 2 };
 
-/** Node 1 of three, the Raft leader. Node 3 died with an older protocol version. */
+/** Node 1 of three, the Raft leader. Node 3 is down and has an older protocol version. */
 function setUp(fields: Partial<NodeInfo> = {}) {
   const clock = new SimClock();
   const state = new MetadataState();
@@ -61,7 +61,7 @@ function setUp(fields: Partial<NodeInfo> = {}) {
   return { clock, state, apply, lines, silent, membership, raft, promoted, isVoteWanted };
 }
 
-Deno.test("Membership raises the format without a dead node that is being removed", async () => {
+Deno.test("Membership upgrades the metadata version despite a dead draining node", async () => {
   const { clock, lines, state, apply, silent, membership } = setUp();
   membership.start();
   await clock.runFor(10_000);
@@ -74,16 +74,16 @@ Deno.test("Membership raises the format without a dead node that is being remove
   silent.set(3, 60_000);
   await clock.runFor(10_000);
   assert.equal(state.format, NEXT.format);
-  assert.match(lines.join(), /^info all nodes are upgraded: there is no way back/);
+  assert.match(lines.join(), /^info upgraded the metadata version; downgrade is no longer possible/);
   membership.stop();
 });
 
-Deno.test("Membership logs each given up node once", () => {
+Deno.test("Membership logs once for each node that is declared lost", () => {
   const { apply, lines, membership } = setUp();
   apply({ kind: "declareNodeLost", id: 3 });
   for (let i = 0; i < 3; i++) membership.nodesChanged();
   assert.deepEqual(lines, [
-    'warn a node was given up: STATE shows which segments may have lost entries (may_have_lost) {"given_up":3}',
+    'warn a node was declared lost: STATE lists the segments with possible data loss (may_have_lost) {"lostNode":3}',
   ]);
 });
 
@@ -105,7 +105,7 @@ Deno.test("Membership doesn't promote a dead learner that had caught up", async 
   membership.stop();
 });
 
-Deno.test("Membership demotes a voter of a zone with half of the votes, but not while another voter is down or its disk hangs", async () => {
+Deno.test("Membership demotes a voter in a zone with half the votes, unless another voter is down or stalled", async () => {
   const { apply, clock, membership, raft, silent } = setUp({ zone: "a" });
   for (const [i, zone] of [..."abca"].entries()) {
     apply({ kind: "registerNode", ...nodeInfo(i + 1), zone });
@@ -119,7 +119,7 @@ Deno.test("Membership demotes a voter of a zone with half of the votes, but not 
   silent.clear();
   third.match = 99;
   await clock.runFor(10_000);
-  assert.deepEqual(raft.status.config.voters, [1, 2, 3, 4], "node 3 is heard, and writes nothing");
+  assert.deepEqual(raft.status.config.voters, [1, 2, 3, 4], "node 3 is in contact but writes nothing");
   third.match = 100;
   await clock.runFor(1000);
   assert.deepEqual(raft.status.config.voters, [1, 2, 3]);

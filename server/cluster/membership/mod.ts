@@ -1,5 +1,6 @@
 /**
- * Cluster membership: which nodes are accepted, how a node joins, and how membership is kept up to date.
+ * Cluster membership: admission and authentication of peers, bootstrap and join, registration in metadata, and
+ * rotation of the cluster secret. Uses `raft/`, `server/metadata`, `server/rpc` and `cluster/placement`.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Keeps the data directory's past node epochs in `node.json` (rpc/node_epochs.ts), and marks it there as unusable if
- * necessary.
+ * Records the data directory's past node epochs in `node.json` (rpc/node_epochs.ts), and marks a rolled-back directory
+ * as unusable.
  *
  * @module
  */
@@ -18,12 +18,12 @@ import {
   withPending,
 } from "../../rpc/node_epochs.ts";
 
-/** What is needed of the node's Raft log. */
+/** The subset of the node's Raft log that this module uses. */
 type RaftLog = Pick<Log, "sync" | "durablePosition">;
 
-/** One per process. */
+/** Owns the node epoch of this process, and the `runs` and `unfit` keys of the identity. */
 export class NodeEpochHistory {
-  /** What the directory remembered when the process began. */
+  /** The node epochs that the directory contained at startup. */
   readonly former: PastNodeEpochs;
   readonly #file: IdentityFile;
   readonly #logger: Logger;
@@ -37,8 +37,8 @@ export class NodeEpochHistory {
   }
 
   /**
-   * Begins a node epoch. ⛔ It must be on disk before any other node learns of it: the directory must know every epoch
-   * that the cluster knows. If that is impossible, the epoch gets no number, and the check is skipped for it.
+   * Starts a node epoch. ⛔ The epoch must be durable before any peer learns of it, so that the directory contains
+   * every epoch that the cluster has seen. If it cannot be saved, it gets no number and skips the rollback check.
    */
   static async begin(
     file: IdentityFile,
@@ -51,8 +51,8 @@ export class NodeEpochHistory {
     };
     const next = withPending(history.former, history.#current);
     if (next === null) {
-      const reason = `${PENDING_NODE_EPOCHS_MAX} starts before it were never seen registered`;
-      withoutNumber("this start is not recorded", reason);
+      const reason = `${PENDING_NODE_EPOCHS_MAX} earlier node epochs were never confirmed`;
+      withoutNumber("node epoch was not recorded", reason);
       return history;
     }
     const { identity } = file;
@@ -63,7 +63,7 @@ export class NodeEpochHistory {
     } catch (error) {
       if (!(error instanceof DiskError) || error.code !== "NoSpace") throw error;
       identity.runs = before;
-      withoutNumber("the disk is full: this start is not recorded", error.message);
+      withoutNumber("node epoch was not recorded because the disk is full", error.message);
     }
     return history;
   }
@@ -74,22 +74,22 @@ export class NodeEpochHistory {
   }
 
   /**
-   * ⛔ If the directory's node has seen itself registered, there must be a Raft log. An empty one would look like that
-   * of a node that has never voted, or would be started as a new cluster's.
+   * ⛔ A directory with a confirmed node epoch must have a Raft log. With an empty log, the node would act as if it had
+   * never voted, or would bootstrap a new cluster.
    *
    * @throws {ForeignDirectoryError}
    */
   mustHaveRaftLog(nodeId: number, raftLog: Pick<Log, "endPosition"> | undefined): void {
     if (this.former.confirmed === null || raftLog?.endPosition) return;
     throw new ForeignDirectoryError(
-      "the data directory has lost its Raft log: are these the files that node.json belongs to? " +
-        `Bring the right ones back. If that is impossible: ${preserveDirectoryAdvice(nodeId)}`,
+      "the Raft log is missing from the data directory: check that the data files belong to this node.json, " +
+        `and restore the correct files. If that is not possible: ${preserveDirectoryAdvice(nodeId)}`,
     );
   }
 
   /**
-   * Removes the present epoch, if no other node can know it. Otherwise repeated failed starts would use up all pending
-   * ones.
+   * Removes the current epoch after a failed start. No peer may have learned of it. Without this, repeated failed
+   * starts would exhaust the limit on pending epochs.
    */
   async undo(): Promise<void> {
     const { identity } = this.#file;
@@ -99,22 +99,22 @@ export class NodeEpochHistory {
   }
 
   /**
-   * Call when metadata has this node epoch for this node. Returns false if that shows that the directory is an older
-   * copy.
+   * Handles the node epoch that metadata has registered for this node. Returns false if it shows that the data
+   * directory was rolled back.
    */
   learnRegistered(nodeEpoch: string, raftLog: RaftLog | undefined): boolean {
     if (isRolledBackCopy(nodeEpoch, { nodeEpoch: this.#current, pastNodeEpochs: this.former })) {
       return false;
     }
     this.#confirm(nodeEpoch, raftLog).catch((error) => {
-      this.#logger.log("warn", "can't save that this node is registered", {
+      this.#logger.log("warn", "failed to save the confirmed node epoch", {
         reason: error.message,
       });
     });
     return true;
   }
 
-  /** ⛔ Only after the Raft log is durable: a directory with a confirmed epoch and no Raft log counts as damaged. */
+  /** ⛔ Syncs the Raft log first, because a directory with a confirmed epoch and no Raft log is treated as corrupt. */
   async #confirm(nodeEpoch: string, raftLog: RaftLog | undefined): Promise<void> {
     const { identity } = this.#file;
     if (!raftLog || !this.#isNewer(nodeEpoch)) return;
@@ -132,19 +132,19 @@ export class NodeEpochHistory {
   }
 
   /**
-   * ⛔ Marks the directory as unusable for all later processes. After an election, no other node might be able to notice
-   * what it has forgotten.
+   * ⛔ Marks the directory as permanently unusable. After the next election, the peers may no longer be able to detect
+   * its data loss.
    */
   async markUnusable(why: string): Promise<void> {
     const { identity } = this.#file;
     identity.unfit = why;
-    this.#logger.log("error", "this node must not continue with the data on its disk", {
+    this.#logger.log("error", "data directory is unusable; the node must stop", {
       reason: why,
     });
     await this.#file.save().catch((error) => {
       this.#logger.log(
         "error",
-        "can't record that the data directory is unusable: don't start it again",
+        "failed to mark the data directory as unusable: do not start a node on it again",
         {
           reason: error.message,
         },

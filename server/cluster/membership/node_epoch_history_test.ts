@@ -12,7 +12,7 @@ import {
 const random = new SeededRandom("directory runs");
 const whole = { sync: () => Promise.resolve(), durablePosition: 1 };
 
-/** One directory that is started several times. */
+/** A data directory that is used by several successive processes. */
 class Directory {
   readonly drive = new SimDrive({ clock: new SimClock(), random });
   readonly #disk = this.drive.mount();
@@ -33,7 +33,7 @@ class Directory {
   }
 }
 
-Deno.test("NodeEpochHistory.begin() records a start on disk, and undo() removes it", async () => {
+Deno.test("NodeEpochHistory.begin() persists a node epoch, and undo() removes it", async () => {
   const directory = new Directory();
   const first = await directory.begin();
   assert.deepEqual(await directory.saved(), { confirmed: null, pending: [first.current] });
@@ -44,7 +44,7 @@ Deno.test("NodeEpochHistory.begin() records a start on disk, and undo() removes 
   assert.equal(nodeEpochNumber(second.current), 1);
 });
 
-Deno.test("NodeEpochHistory.begin() gives a start no number if the disk is full", async () => {
+Deno.test("NodeEpochHistory.begin() assigns no epoch number if the disk is full", async () => {
   const directory = new Directory();
   const first = await directory.begin();
   directory.drive.capacityBytes = directory.drive.usedBytes;
@@ -56,35 +56,35 @@ Deno.test("NodeEpochHistory.begin() gives a start no number if the disk is full"
   assert.equal(nodeEpochNumber((await directory.begin()).current), 2);
 });
 
-Deno.test("NodeEpochHistory.begin() never forgets a pending start", async () => {
+Deno.test("NodeEpochHistory.begin() never drops a pending epoch", async () => {
   const directory = new Directory();
   const first = await directory.begin();
   for (let n = 1; n < PENDING_NODE_EPOCHS_MAX; n++) await directory.begin();
   const later = await directory.begin();
   assert.equal(nodeEpochNumber(later.current), null);
   assert.equal(later.learnRegistered(first.current, undefined), true);
-  // When it is confirmed, the pending ones are dropped, and the numbers continue.
+  // After a confirmation, the pending epochs are dropped and the numbering continues.
   assert.equal(later.learnRegistered(later.current, whole), true);
   assert.deepEqual((await directory.saved())?.pending, []);
   const next = await directory.begin();
   assert.equal(nodeEpochNumber(next.current), PENDING_NODE_EPOCHS_MAX + 1);
   next.mustHaveRaftLog(1, { endPosition: 1 });
-  assert.throws(() => next.mustHaveRaftLog(1, undefined), /has lost its Raft log/);
+  assert.throws(() => next.mustHaveRaftLog(1, undefined), /Raft log is missing/);
 });
 
-Deno.test("NodeEpochHistory.learnRegistered() confirms an earlier start that metadata has", async () => {
+Deno.test("NodeEpochHistory.learnRegistered() confirms an earlier epoch that is in metadata", async () => {
   const directory = new Directory();
   const [first, second] = [await directory.begin(), await directory.begin()];
   const third = await directory.begin();
   assert.equal(third.learnRegistered(second.current, whole), true);
   const pending = [third.current];
   assert.deepEqual(await directory.saved(), { confirmed: second.current, pending });
-  // Earlier ones change nothing.
+  // Older epochs have no effect.
   assert.equal(third.learnRegistered(first.current, whole), true);
   assert.deepEqual(await directory.saved(), { confirmed: second.current, pending });
 });
 
-Deno.test("NodeEpochHistory.learnRegistered() returns false for a later start that the directory doesn't know", async () => {
+Deno.test("NodeEpochHistory.learnRegistered() returns false for a later epoch that the directory lacks", async () => {
   const directory = new Directory();
   const other = new Directory();
   await other.begin();

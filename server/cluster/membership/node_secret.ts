@@ -1,5 +1,5 @@
 /**
- * This node's copy of the nodes' secret, and the key pair with which it receives the next one. Both are in `node.json`.
+ * This node's copy of the cluster secret, and the key pair that decrypts the next one. Both are stored in `node.json`.
  *
  * @module
  */
@@ -30,7 +30,7 @@ export class NodeSecret implements RotatingSecret {
     this.#file = file;
   }
 
-  /** Empty until the node belongs to a cluster. */
+  /** The cluster secret. Empty until the node belongs to a cluster. */
   get secret(): string {
     return this.#file.identity.secret ?? "";
   }
@@ -48,12 +48,12 @@ export class NodeSecret implements RotatingSecret {
     return (rotation.length > 0 ? historyIn(rotation, secret) : null) ?? NO_HISTORY;
   }
 
-  /** What this node registers in metadata. */
+  /** The public key that this node registers in metadata. */
   get publicKey(): string {
     return publicKeyOf(this.#file.identity.nodeKey.current);
   }
 
-  /** Whether `node.json` has everything that is in memory. */
+  /** Whether all in-memory changes have been written to `node.json`. */
   get isSaved(): boolean {
     return this.#isSaved;
   }
@@ -63,8 +63,8 @@ export class NodeSecret implements RotatingSecret {
   }
 
   /**
-   * Uses a committed rotation at once, before it is saved. After a crash the node has its old secret and its private key,
-   * and gets the rotation again from its Raft log or in a handshake.
+   * Adopts a committed rotation immediately, before it is saved. After a crash, the node still has its old secret and
+   * its private key, and receives the rotation again from its Raft log or in a handshake.
    */
   learn(rotation: Uint8Array): void {
     const { identity } = this.#file, { generation, secret } = this;
@@ -80,10 +80,10 @@ export class NodeSecret implements RotatingSecret {
   }
 
   /**
-   * Makes a new key pair at a start, so that an older copy of this directory can't read later rotations.
+   * Generates a new key pair at startup, so that an old copy of this directory cannot decrypt later rotations.
    *
-   * ⛔ Rotations are encrypted for the key in metadata. So that key stays on disk until another one is registered, and a
-   * new one is on disk before it is registered.
+   * ⛔ Rotations are encrypted for the key in metadata. That key must stay on disk until another is registered, and a
+   * new key must be durable before it is registered.
    */
   async renewKey(random: Random): Promise<void> {
     const { identity } = this.#file, before = identity.nodeKey;
@@ -97,7 +97,7 @@ export class NodeSecret implements RotatingSecret {
     }
   }
 
-  /** Call it when metadata has {@link publicKey}. */
+  /** Records that {@link publicKey} is registered in metadata. */
   markRegistered(): void {
     const { identity } = this.#file;
     if (identity.nodeKey.isRegistered) return;
@@ -105,7 +105,7 @@ export class NodeSecret implements RotatingSecret {
     this.#isSaved = false;
   }
 
-  /** @throws {DiskError} */
+  /** Writes the identity to disk. @throws {DiskError} */
   async save(): Promise<void> {
     this.#isSaved = true;
     try {

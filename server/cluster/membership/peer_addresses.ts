@@ -1,6 +1,5 @@
 /**
- * Keeps the addresses of the other nodes up to date: for their connections, and in `node.json`, where a restart finds
- * them.
+ * Keeps the peers' addresses up to date, in the RPC layer and in `node.json` for use after a restart.
  *
  * @module
  */
@@ -11,7 +10,7 @@ import { type IdentityFile, peersNow, peersOf } from "./identity.ts";
 import type { Change, MetadataState } from "../../metadata/mod.ts";
 import type { Peers } from "../../rpc/mod.ts";
 
-/** What this needs. */
+/** Dependencies of {@link PeerAddresses}. */
 export interface PeerAddressesParts {
   identityFile: IdentityFile;
   peers: Pick<Peers, "remove" | "setAddress">;
@@ -20,7 +19,7 @@ export interface PeerAddressesParts {
   nodeEpoch: string;
 }
 
-/** One per node. */
+/** Applies membership changes in metadata to the peer connections and to the `peers` key of the identity. */
 export class PeerAddresses {
   readonly #parts: PeerAddressesParts;
   readonly #removedMembers = new RemovedMembers();
@@ -32,19 +31,19 @@ export class PeerAddresses {
     }
   }
 
-  /** Call when metadata of nodes has changed. `change`: the change; `null` for a snapshot. */
+  /** Handles a change to the nodes in metadata. `change` is `null` after a snapshot. */
   nodesChanged(nodes: MetadataState["nodes"], change: Change | null): void {
     const { identityFile, logger, peers } = this.#parts;
     const { identity } = identityFile;
     this.#removedMembers.keep(nodes.keys());
     const gone = this.#removedNodesOf(nodes, change);
-    for (const id of gone) this.#removedMembers.note(id);
+    for (const id of gone) this.#removedMembers.record(id);
     const known = peersNow(identity.peers, peersOf([...nodes.values()], identity.nodeId), gone);
     for (const { id, host, port } of known) peers.setAddress(id, { host, port });
     if (JSON.stringify(known) === JSON.stringify(identity.peers)) return;
     identity.peers = known;
     identityFile.save().catch((error) => {
-      logger.log("warn", "can't save where the other nodes are", { reason: error.message });
+      logger.log("warn", "failed to save the peer addresses", { reason: error.message });
     });
   }
 
@@ -57,8 +56,8 @@ export class PeerAddresses {
   /** Returns the known nodes that were removed. */
   #removedNodesOf(nodes: MetadataState["nodes"], change: Change | null): number[] {
     const { identityFile: { identity }, nodeEpoch } = this.#parts;
-    // A snapshot doesn't list removed nodes. Once metadata has this process' node epoch, it includes all nodes that
-    // were known before.
+    // A snapshot does not list removed nodes. Once metadata contains this process's node epoch, it is recent enough
+    // that any known node missing from it must have been removed.
     const known = nodes.get(identity.nodeId)?.nodeEpoch === nodeEpoch
       ? identity.peers.map(({ id }) => id)
       : change?.kind === "node"
@@ -75,12 +74,12 @@ export class PeerAddresses {
 export class RemovedMembers {
   readonly #ids: Set<number> = new Set();
 
-  /** Call when metadata has removed the node. */
-  note(id: number): void {
+  /** Records that the node was removed from metadata. */
+  record(id: number): void {
     this.#ids.add(id);
   }
 
-  /** Call with the nodes in metadata: a new node may have the id of a removed one. */
+  /** Stops tracking the ids that are in metadata, because a new node may reuse the id of a removed one. */
   keep(nodes: Iterable<number>): void {
     if (this.#ids.size > 0) { for (const id of nodes) this.#ids.delete(id); }
   }

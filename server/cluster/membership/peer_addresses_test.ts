@@ -3,7 +3,7 @@ import { RemovedMembers } from "./peer_addresses.ts";
 
 Deno.test("RemovedMembers.takeRemoved() returns a removed node once, when it has left Raft", () => {
   const leaving = new RemovedMembers();
-  leaving.note(3);
+  leaving.record(3);
   assert.deepEqual(leaving.takeRemoved([1, 2, 3]), []);
   assert.deepEqual(leaving.takeRemoved([1, 2]), [3]);
   assert.deepEqual(leaving.takeRemoved([1, 2]), []);
@@ -11,8 +11,8 @@ Deno.test("RemovedMembers.takeRemoved() returns a removed node once, when it has
 
 Deno.test("RemovedMembers.keep() keeps a new node with the id of a removed one", () => {
   const leaving = new RemovedMembers();
-  leaving.note(3);
-  leaving.note(4);
+  leaving.record(3);
+  leaving.record(4);
   leaving.keep([1, 2, 3]);
   assert.deepEqual(leaving.takeRemoved([1, 2]), [4]);
 });

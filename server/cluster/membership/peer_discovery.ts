@@ -1,9 +1,9 @@
 /**
- * How nodes find each other again after several have moved: each node gives the addresses that it knows.
+ * Peer discovery: nodes exchange the addresses that they have, to reconnect after several addresses have changed.
  *
- * A starting node connects to the last known addresses, and the nodes that it reaches learn its new one. This is not
- * enough if two nodes have moved: neither knows the other's address, and one may be the leader. If all have moved, for
- * instance because copies of all directories are started on other machines, only the addresses at `--join` are left.
+ * A starting node connects to the last known addresses, and the peers that it reaches learn its new address. This is
+ * not enough if two nodes have moved, because neither has the other's address, and one may be the leader. If all nodes
+ * have moved, for example to new hosts with copied data directories, only the addresses in `--join` are usable.
  *
  * @module
  */
@@ -11,7 +11,7 @@
 import { type Address, address, list, struct, u32 } from "../../../world/mod.ts";
 import { binary, defineService, type Endpoints, type Peers, rpc, serve } from "../../rpc/mod.ts";
 
-/** A node's own address, and those of the nodes that it is connected to. */
+/** Returns the callee's own address and the addresses of its connected peers. */
 export const DISCOVERY_RPC = defineService("discovery", {
   knownAddresses: rpc<void, { nodeId: number; address: Address }[]>({
     response: binary(list(struct({ nodeId: u32, address }))),
@@ -25,9 +25,7 @@ export function serveDiscovery(peers: Pick<Peers, "knownAddresses">): Endpoints 
   return serve(DISCOVERY_RPC, { knownAddresses: () => peers.knownAddresses() });
 }
 
-/**
- * Asks all connected nodes, and those at `members`, for the addresses of the nodes that are not connected. Never fails.
- */
+/** Queries all connected peers, and the nodes at `members`, for the addresses of disconnected peers. Never rejects. */
 export async function findPeers(
   peers: Pick<
     Peers,
@@ -43,7 +41,7 @@ export async function findPeers(
   ]);
   for (const nodes of found) {
     for (const { nodeId: id, address } of nodes.status === "fulfilled" ? nodes.value : []) {
-      // A node without an address here is this node itself, or was removed.
+      // An id without a local address is this node or a removed node.
       if (peers.addressOf(id) && !peers.isConnected(id)) peers.setAddress(id, address);
     }
   }

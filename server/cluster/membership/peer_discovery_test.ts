@@ -20,7 +20,7 @@ async function startNodes() {
   return { world, nodes: nodes as [TestNode, TestNode, TestNode] };
 }
 
-Deno.test("findPeers() connects two moved nodes through one that both know", async () => {
+Deno.test("findPeers() reconnects two moved nodes through a common peer", async () => {
   const { world, nodes } = await startNodes();
   const [first, second, third] = nodes;
   first.peers.setAddress(2, formerly(second));

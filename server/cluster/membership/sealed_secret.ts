@@ -1,15 +1,16 @@
 /**
- * Encrypts the nodes' secret for single nodes, so that it can pass through the Raft log, the backup and plain TCP.
+ * Encrypts the cluster secret for individual nodes, so that it can pass through the Raft log, the backup and plain TCP.
  *
- * Each node has an X25519 key pair (RFC 7748). The sender makes another pair for each message, derives a key for each
- * recipient with HKDF-SHA-256 (RFC 5869), and encrypts with AES-256-GCM. Each key encrypts one text, so the nonce is zero.
+ * Each node has an X25519 key pair (RFC 7748). The sender generates an ephemeral pair for each message, derives a key
+ * for each recipient with HKDF-SHA-256 (RFC 5869), and encrypts with AES-256-GCM. Each key is used once, so the nonce
+ * is zero.
  *
  * A sealed secret:
  *
  * | field | type | |
  * | ----- | ---- | - |
  * | sender | string | the sender's public key |
- * | boxes | list of string, bytes | a recipient's public key, and the secret that is encrypted for it |
+ * | boxes | list of string, bytes | a recipient's public key, and the secret encrypted for that key |
  *
  * A rotation:
  *
@@ -17,7 +18,7 @@
  * | ----- | ---- | - |
  * | generation | u32 | 1 for the cluster's first rotation |
  * | sealed | as above | the new secret |
- * | history | bytes | {@link SecretHistory}, encrypted with a key from the new secret. It authenticates the fields above |
+ * | history | bytes | {@link SecretHistory}, encrypted under the new secret; authenticates the fields above |
  *
  * @module
  */
@@ -54,23 +55,23 @@ const KEY_BYTES = 32;
 const TAG_BYTES = 16;
 const CIPHER = "aes-256-gcm";
 const NOTHING = new Uint8Array(0);
-/** What precedes the 32 bytes of an X25519 key in DER (RFC 8410). */
+/** DER prefixes of a 32-byte X25519 key (RFC 8410). */
 const PRIVATE_KEY_PREFIX = "302e020100300506032b656e04220420";
 const PUBLIC_KEY_PREFIX = "302a300506032b656e032100";
 const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder();
 
-/** A secret that only its recipients can read. It doesn't prove who has made it. */
+/** A secret that only its recipients can decrypt. It does not authenticate the sender. */
 export interface SealedSecret {
   readonly sender: string;
   readonly boxes: readonly { readonly recipient: string; readonly box: Uint8Array }[];
 }
 
-/** What the holders of a secret know about those before it. */
+/** The history of a cluster secret. Only nodes that have the secret can decrypt it. */
 export interface SecretHistory {
-  /** The previous secrets, the newest first. */
+  /** The previous secrets, newest first. */
   readonly earlier: readonly string[];
-  /** Fingerprints of the cluster's passwords that a removed node had. */
+  /** Fingerprints of the cluster passwords that were exposed to a removed node. */
   readonly exposedPasswords: readonly string[];
 }
 
@@ -83,26 +84,26 @@ const HEAD = struct({ generation: u32, sealed: sealedSecret });
 const ROTATION = struct({ generation: u32, sealed: sealedSecret, history: bytes });
 const HISTORY = struct<SecretHistory>({ earlier: list(string), exposedPasswords: list(string) });
 
-/** Returns 32 random bytes in hex: a secret, or a private key. */
+/** Returns 32 random bytes in hex, for use as a secret or a private key. */
 export function newKey(random: Pick<Random, "nextU32">): string {
   const writer = new ByteWriter();
   while (writer.lengthBytes < KEY_BYTES) writer.u32(random.nextU32());
   return writer.view.toHex();
 }
 
-/** Returns the public key of a private one, in hex. */
+/** Derives the public key from a private key. Both are in hex. */
 export function publicKeyOf(privateKey: string): string {
   const der = createPublicKey(privateKeyObject(privateKey)).export({ type: "spki", format: "der" });
   return der.subarray(-KEY_BYTES).toString("hex");
 }
 
-/** Whether a secret can be encrypted for this text. Points of small order give a key that everybody knows. */
+/** Whether `text` is a usable public key. Low-order points are rejected, because they yield a predictable key. */
 export function isPublicKey(text: string): boolean {
   const shared = /^[\da-f]{64}$/.test(text) ? unlessInvalid(() => sharedBytes(text, text)) : null;
   return shared?.some((byte) => byte !== 0) ?? false;
 }
 
-/** Encrypts a secret for the holders of these public keys. @throws if one of them is no key. */
+/** Encrypts a secret for the given public keys. @throws if a key is invalid. */
 export function sealSecret(
   secret: string,
   { random, recipients }: { recipients: readonly string[]; random: Pick<Random, "nextU32"> },
@@ -115,7 +116,7 @@ export function sealSecret(
   return { sender, boxes };
 }
 
-/** Returns the secret; `null` if it is for none of these private keys, or was changed. */
+/** Decrypts a secret. Returns `null` if none of the private keys is a recipient, or if it was tampered with. */
 export function openSecret(
   { boxes, sender }: SealedSecret,
   privateKeys: readonly string[],
@@ -132,7 +133,7 @@ export function openSecret(
   return null;
 }
 
-/** Encodes a rotation to `secret`. */
+/** Encodes a rotation that introduces `secret`. */
 export function encodeRotation(
   secret: string,
   { history, ...head }: { generation: number; sealed: SealedSecret; history: SecretHistory },
@@ -142,12 +143,12 @@ export function encodeRotation(
   return encodeField(ROTATION, { ...head, history: encrypted });
 }
 
-/** Returns the generation that a rotation claims; 0 if the bytes are none. */
+/** Returns a rotation's unauthenticated generation number, or 0 if the input is too short. */
 export function generationOf(rotation: Uint8Array): number {
   return rotation.length < 4 ? 0 : decodeField(u32, rotation.subarray(0, 4));
 }
 
-/** Returns the history in a rotation to `secret`; `null` if it is another one, or was changed. */
+/** Decrypts a rotation's history. Returns `null` if the rotation is for another secret or was tampered with. */
 export function historyIn(rotation: Uint8Array, secret: string): SecretHistory | null {
   return unlessInvalid(() => {
     const { history, ...head } = decodeField(ROTATION, rotation);
@@ -156,10 +157,10 @@ export function historyIn(rotation: Uint8Array, secret: string): SecretHistory |
 }
 
 /**
- * Returns the secret of a later rotation; `null` if the rotation is not for this node, or not from its cluster.
+ * Decrypts the secret of a newer rotation. Returns `null` if the rotation is not for this node or not from its cluster.
  *
- * ⛔ Anybody can encrypt for a public key. A rotation counts only if its history has the node's present secret, which a
- * node that was removed before that generation doesn't know.
+ * ⛔ Anyone can encrypt for a public key. A rotation is valid only if its history contains this node's current secret,
+ * which a node removed before that generation does not have.
  */
 export function openRotation(
   rotation: Uint8Array,
@@ -173,7 +174,7 @@ export function openRotation(
   return isSameProof(ENCODER.encode(ancestor), ENCODER.encode(own.secret)) ? secret : null;
 }
 
-/** The input is a stranger's. The runtime has no error class for a wrong key or tag. */
+/** Returns `null` on any error. The input is untrusted, and the runtime has no error class for a bad key or tag. */
 function unlessInvalid<T>(decode: () => T): T | null {
   try {
     return decode();

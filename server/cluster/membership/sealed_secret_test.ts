@@ -21,7 +21,7 @@ function rotationTo(secret: string, earlier: string[]): Uint8Array {
   });
 }
 
-Deno.test("publicKeyOf() gives the key of RFC 7748, section 6.1", () => {
+Deno.test("publicKeyOf() matches the test vector in RFC 7748, section 6.1", () => {
   assert.equal(
     publicKeyOf("77076d0a7318a57d3c16c17251b26645df4c2f87ebc0992ab177fba51db92c2a"),
     "8520f0098930a754748b7ddcb43ef75a0dbf3a0d26381af4eba4a98eaa9b4e6a",
@@ -34,7 +34,7 @@ Deno.test("publicKeyOf() gives the key of RFC 7748, section 6.1", () => {
   ]);
 });
 
-Deno.test("openRotation() gives a later secret to its recipients only", () => {
+Deno.test("openRotation() decrypts a newer secret only for its recipients", () => {
   const rotation = rotationTo("s2", ["s1", "s0"]);
   const open = (generation: number, key: string) =>
     openRotation(rotation, { generation, secret: `s${generation}`, privateKeys: [key] });
@@ -46,14 +46,14 @@ Deno.test("openRotation() gives a later secret to its recipients only", () => {
   ]);
 });
 
-Deno.test("openRotation() refuses a rotation that is forged with an earlier secret", () => {
+Deno.test("openRotation() rejects a rotation forged with an earlier secret", () => {
   const own = { generation: 1, secret: "s1", privateKeys: [member] };
   for (const earlier of [["s0", "s0"], ["", "s0"], ["guess", "guess", "s0"]]) {
     assert.equal(openRotation(rotationTo("mine", earlier), own), null);
   }
 });
 
-Deno.test("openRotation() refuses a rotation that is changed or cut anywhere", () => {
+Deno.test("openRotation() rejects a rotation that is modified or truncated at any byte", () => {
   const rotation = rotationTo("s1", ["s0"]),
     own = { generation: 0, secret: "s0", privateKeys: [member] };
   for (let at = 0; at < rotation.length; at += 3) {

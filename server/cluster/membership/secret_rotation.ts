@@ -1,10 +1,10 @@
 /**
- * Replaces the nodes' secret: after each removal of a node, and when an operator asks (spec/DECISIONS.md, 95).
+ * Rotates the cluster secret after each node removal, and at an operator's request (docs/internals/security.md).
  *
- * 1. A node encrypts a new secret for the public key of each member, and commits that as one metadata command.
+ * 1. A node encrypts a new secret for each member's public key, and commits the result as one metadata command.
  * 2. Each node adopts it when it applies the command. From then on, its handshakes accept only the new secret.
- * 3. Open connections stay, so that no request fails. Both sides prove the new secret on them, or they are closed.
- * 4. A node that was down gets the rotation in its first handshake (`rpc/handshake.ts`).
+ * 3. Connections stay open, so that no request fails. They are closed unless both sides reauthenticate in time.
+ * 4. A node that was down receives the rotation in its first handshake (`rpc/handshake.ts`).
  *
  * @module
  */
@@ -40,13 +40,13 @@ import { isSameProof, prove, type SecretSession } from "../../rpc/proof.ts";
 import type { NodeSecret } from "./node_secret.ts";
 import { EARLIER_SECRETS_MAX, encodeRotation, newKey, sealSecret } from "./sealed_secret.ts";
 
-/** A connection that hasn't proved the new secret within this time is closed, in milliseconds. */
+/** Time within which an open connection must reauthenticate with the new secret, in milliseconds. */
 export const CONFIRM_TIMEOUT_MS = 5000;
-/** Interval at which unfinished work is repeated, in milliseconds. */
+/** Retry interval for unfinished work, in milliseconds. */
 const RETRY_MS = 500;
 const ENCODER = new TextEncoder();
 
-/** After a rotation, both sides of an open connection prove the new secret. The response is the other side's proof. */
+/** Reauthenticates both sides of an open connection after a rotation. The response is the callee's proof. */
 const SECRET_RPC = defineService("secret", {
   confirm: rpc<{ rotation: Uint8Array; proof: Uint8Array }, Uint8Array>({
     request: binary(struct({ rotation: bytes, proof: bytes })),
@@ -55,7 +55,7 @@ const SECRET_RPC = defineService("secret", {
   }),
 });
 
-/** What {@link SecretRotation} needs. */
+/** Dependencies of {@link SecretRotation}. */
 export interface SecretRotationParts {
   readonly self: Pick<NodeInfo, "id" | "publicKey">;
   readonly secret: NodeSecret;
@@ -73,13 +73,13 @@ export interface SecretRotationParts {
 
 /** The result of {@link SecretRotation.rotate}. */
 export interface RotatedSecret {
-  /** Number of rotations since the cluster began. */
+  /** Number of rotations since the cluster was created. */
   generation: number;
-  /** They get the new secret when they next connect to another node. */
+  /** Nodes that are not live. They receive the new secret when they next connect to a peer. */
   unreachableNodes: number[];
 }
 
-/** Runs on each node. The broker calls {@link rotate}. */
+/** Applies committed rotations on each node, and starts due ones as Raft leader. The broker calls {@link rotate}. */
 export class SecretRotation {
   readonly #parts: SecretRotationParts;
   readonly #job: BackgroundJob;
@@ -88,21 +88,21 @@ export class SecretRotation {
   #retry: Timer | null = null;
   #isBusy = false;
   #isRunning = false;
-  /** Whether this node may accept a password that a removed node had. */
+  /** Whether this node may still accept a password that was exposed to a removed node. */
   #mayBeExposed = true;
 
   constructor(parts: SecretRotationParts) {
     this.#parts = parts;
     this.#job = parts.jobs.register({
       name: "secret-rotation",
-      impact: "the disk of a removed node may still give access to the cluster",
+      impact: "the disk of a removed node may still grant access to the cluster",
       advice:
         "Start the nodes that are down, check this node's disk, and run walrus cli nodes rotate-secret",
     });
     this.#passwordJob = parts.jobs.register({
       name: "password-rotation",
-      impact: "whoever has the removed node's --password-file has full access",
-      advice: 'Replace the password: see "Replacing secrets" in OPERATIONS.md',
+      impact: "anyone with the removed node's --password-file has full access",
+      advice: 'Change the password: see "Replacing secrets" in OPERATIONS.md',
       severity: "note",
       graceMs: 0,
     });
@@ -111,7 +111,7 @@ export class SecretRotation {
   start(): void {
     this.#isRunning = true;
     this.#parts.secret.onRotated = () => this.#onRotated();
-    // A handshake may have brought a rotation before this.
+    // A handshake may already have delivered a rotation.
     if (!this.#parts.secret.isSaved) this.#onRotated();
     this.changed();
   }
@@ -122,7 +122,7 @@ export class SecretRotation {
     for (const timer of [this.#retry, ...this.#deadlines]) timer?.cancel();
   }
 
-  /** Call it when the nodes or the secret in metadata have changed, or the Raft leader. */
+  /** Handles a change of Raft leader, or a change to the nodes or the secret in metadata. */
   changed(): void {
     if (!this.#isRunning) return;
     const { metadata: { state }, secret, self } = this.#parts;
@@ -132,7 +132,7 @@ export class SecretRotation {
   }
 
   /**
-   * Replaces the secret. Resolves when the old one, and all join tokens, are refused.
+   * Rotates the secret. Resolves when the old secret and all existing join tokens are invalid.
    *
    * @throws {UnavailableError | OutcomeUnknownError} without a majority.
    * @throws {RejectedError} if a node has joined, left or restarted meanwhile.
@@ -161,7 +161,7 @@ export class SecretRotation {
       const { secret } = this.#parts;
       secret.learn(rotation);
       if (session === undefined || !isSameProof(proof, this.#proof("confirm", session))) {
-        throw new RejectedError("this node has another secret");
+        throw new RejectedError("the cluster secret does not match");
       }
       session.generation = secret.generation;
       return this.#proof("confirmed", session);
@@ -173,7 +173,7 @@ export class SecretRotation {
     const { generation } = metadata.state.secret;
     if (secret.generation >= generation) return;
     throw new RejectedError(
-      `this node can't decrypt secret ${generation}: remove it, and add it again`,
+      `this node cannot decrypt generation ${generation} of the cluster secret: remove the node, and add it again`,
     );
   }
 
@@ -181,12 +181,12 @@ export class SecretRotation {
     return prove(ENCODER.encode(this.#parts.secret.secret), purpose, transcript);
   }
 
-  /** ⛔ Whoever has connected with the old secret must not stay connected. */
+  /** ⛔ Closes every connection that used the old secret and does not reauthenticate in time. */
   #onRotated(): void {
     const { clock, logger, peers, rpcServer, secret: { generation } } = this.#parts;
-    logger.log("info", "the nodes' secret was replaced", { generation });
+    logger.log("info", "rotated the cluster secret", { generation });
     const isOld = ({ session }: Hello) => session !== undefined && session.generation < generation;
-    const why = "It has not proved the new secret.";
+    const why = "The peer did not reauthenticate with the new cluster secret.";
     rpcServer.disconnect((hello) => hello.purpose === "visit" && isOld(hello), why);
     const deadline = clock.after(CONFIRM_TIMEOUT_MS, () => {
       this.#deadlines.delete(deadline);
@@ -211,7 +211,7 @@ export class SecretRotation {
         if (isSameProof(proof, expected)) {
           session.generation = Math.max(session.generation, generation);
         }
-      }, () => {}); // It is asked again until the deadline.
+      }, () => {}); // Retried until the deadline.
     }
   }
 
@@ -249,7 +249,7 @@ export class SecretRotation {
     const own = isListed ? await this.#passwordFingerprints() : [];
     this.#mayBeExposed = own.some((each) => secret.history.exposedPasswords.includes(each));
     if (!this.#mayBeExposed) return this.#passwordJob.succeeded();
-    this.#passwordJob.failed(new Error("this node accepts a password that a removed node had"));
+    this.#passwordJob.failed(new Error("this node accepts a password exposed to a removed node"));
   }
 
   async #passwordFingerprints(): Promise<string[]> {

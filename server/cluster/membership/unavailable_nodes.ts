@@ -1,5 +1,5 @@
 /**
- * The nodes that have announced that they stop, or that their disk is full. They get nothing new.
+ * Tracks the nodes that have announced a shutdown, or a full or stalled disk. They are assigned no new segments.
  *
  * @module
  */
@@ -8,14 +8,15 @@ import type { Clock } from "../../../world/mod.ts";
 import type { NodeInfo } from "../../metadata/mod.ts";
 
 /**
- * Longer than a graceful shutdown takes, milliseconds. A node that is still alive then won't hand over what it leads.
+ * Time that an unavailable node has to transfer leadership before a failover, in milliseconds. It is longer than a
+ * controlled shutdown takes.
  */
-const HANDS_OVER_MS = 10_000;
+const TRANSFER_GRACE_MS = 10_000;
 
 /** Sent in place of a node epoch: the node is available again. */
 export const NO_NODE_EPOCH = "";
 
-/** The announcements of other nodes. Each applies to one node epoch: a restarted node is available. */
+/** The announcements received from peers. Each applies to one node epoch, so a restarted node is available. */
 export class UnavailableNodes {
   readonly #clock: Pick<Clock, "nowMs">;
   readonly #announced: Map<number, { nodeEpoch: string; sinceMs: number }> = new Map();
@@ -25,29 +26,29 @@ export class UnavailableNodes {
   }
 
   /**
-   * The node is unavailable in this node epoch. {@link NO_NODE_EPOCH}: it is available again. Announcements may be
-   * repeated.
+   * Marks the node as unavailable in this node epoch, or as available for {@link NO_NODE_EPOCH}. Duplicate
+   * announcements have no effect.
    */
-  note(nodeId: number, nodeEpoch: string): void {
+  record(nodeId: number, nodeEpoch: string): void {
     if (nodeEpoch === NO_NODE_EPOCH) return void this.#announced.delete(nodeId);
     if (this.#announced.get(nodeId)?.nodeEpoch === nodeEpoch) return;
     this.#announced.set(nodeId, { nodeEpoch, sinceMs: this.#clock.nowMs() });
   }
 
-  /** Whether the node is unavailable, in the node epoch that metadata has. */
+  /** Whether the node is unavailable in its registered node epoch. */
   has(node: NodeInfo): boolean {
     return this.#announced.get(node.id)?.nodeEpoch === node.nodeEpoch;
   }
 
-  /** Whether there are no unavailable nodes, as is usual. */
+  /** Whether no node is unavailable, which is the common case. */
   get isEmpty(): boolean {
     return this.#announced.size === 0;
   }
 
-  /** When others take over what the node leads, even if it is alive; Infinity for an available node. */
+  /** Returns the time at which the node's segments fail over even if it is live, or Infinity if it is available. */
   failoverAtMs(node: NodeInfo | undefined): number {
     return node && this.has(node)
-      ? this.#announced.get(node.id)!.sinceMs + HANDS_OVER_MS
+      ? this.#announced.get(node.id)!.sinceMs + TRANSFER_GRACE_MS
       : Infinity;
   }
 }

@@ -14,14 +14,14 @@ Deno.test("UnavailableNodes.has() applies only to the node epoch that was announ
     nodeEpoch: "first",
   };
   assert.equal(unavailableNodes.has(node), false);
-  unavailableNodes.note(2, "first");
+  unavailableNodes.record(2, "first");
   assert.equal(unavailableNodes.has(node), true);
   assert.equal(unavailableNodes.has({ ...node, id: 3 }), false);
   assert.equal(unavailableNodes.has({ ...node, nodeEpoch: "second" }), false);
   nowMs = 5000;
-  unavailableNodes.note(2, "first");
+  unavailableNodes.record(2, "first");
   assert.equal(unavailableNodes.failoverAtMs(node), 11_000, "since it said so first");
-  unavailableNodes.note(2, NO_NODE_EPOCH);
+  unavailableNodes.record(2, NO_NODE_EPOCH);
   assert.equal(unavailableNodes.has(node), false);
   assert.equal(unavailableNodes.failoverAtMs(node), Infinity);
 });

@@ -1,34 +1,33 @@
 /**
- * The possible dates on a machine whose clock may be wrong for a while, to compute the age of messages.
+ * Bounds on the true time on a host whose wall clock may be temporarily wrong. They are used to compute message ages.
  *
- * The monotonic clock doesn't change when the date is set. The difference of the two clocks is the date at which the
- * monotonic clock was 0, and it changes only when the date jumps. Every such difference of the last one or two days may
- * be right. The latest one is used for stamps, the earliest one to compute ages. So a message may be kept too long, but
- * never too short, whether the date jumps forward or back.
+ * Setting the wall clock does not affect the monotonic clock, so the offset between the two changes only when the wall
+ * clock jumps. Any offset observed in the last one or two days may be the correct one. Timestamps use the latest, and
+ * ages use the earliest. A jump in either direction can therefore delay a deletion, but never advance it.
  *
- * A process doesn't know jumps before its start. It takes the wake-up of a suspended machine for a jump.
+ * Jumps before the process started are not detected. Resuming a suspended host counts as a jump.
  *
  * @module
  */
 
 import type { Clock, Logger } from "../../../world/mod.ts";
 
-/** After a jump, the old date counts for at least so long, and at most twice as long, milliseconds. */
+/** Minimum time for which an offset is considered after a jump, in milliseconds. The maximum is twice this. */
 const PERIOD_MS = 86_400_000;
-/** Larger jumps are logged, milliseconds. */
+/** Jump size above which a warning is logged, in milliseconds. */
 const JUMP_MS_MIN = 60_000;
 
-/** Dates, milliseconds since 1970. */
+/** A range of wall-clock times, in Unix milliseconds. */
 export interface WallTimeRange {
   earliestMs: number;
   latestMs: number;
 }
 
-/** One per node. */
+/** Tracks jumps of the local wall clock for `ClusterClock`. */
 export class WallClockBounds {
   readonly #clock: Pick<Clock, "nowMs" | "wallMs">;
   readonly #logger: Logger;
-  /** The dates at which the monotonic clock was 0, as seen in this period and in the one before. */
+  /** Offsets between the wall clock and the monotonic clock, observed in the current and the previous period. */
   #starts: WallTimeRange;
   #formerStarts: WallTimeRange;
   #periodEndMs: number;
@@ -42,7 +41,7 @@ export class WallClockBounds {
     this.#periodEndMs = nowMs + PERIOD_MS;
   }
 
-  /** The range of possible dates now. */
+  /** Returns the range of plausible current times. */
   now(): WallTimeRange {
     const nowMs = this.#clock.nowMs();
     const start = rangeOf(this.#clock.wallMs() - nowMs);
@@ -61,10 +60,10 @@ export class WallClockBounds {
     const hasJumped = jumpMs > JUMP_MS_MIN;
     if (hasJumped === this.#hasJumped) return;
     this.#hasJumped = hasJumped;
-    if (!hasJumped) return this.#logger.log("info", "this node's date has not jumped for a day");
+    if (!hasJumped) return this.#logger.log("info", "wall clock has been stable for a day");
     this.#logger.log(
       "warn",
-      "this node's date has jumped: for a day, retention may keep more than necessary",
+      "wall clock jumped; retention may delete data late for one day",
       { seconds: Math.round(jumpMs / 1000) },
     );
   }

@@ -11,7 +11,7 @@ function newDate() {
   const logged: string[] = [];
   const logger = { ...silentLogger, log: (level: string) => void logged.push(level) };
   const date = new WallClockBounds(clock, logger);
-  /** Beginning and end of the range, relative to the clock's own date. */
+  /** Start and end of the range, relative to the current wall-clock time. */
   const around = () => {
     const { earliestMs, latestMs } = date.now();
     return [earliestMs - clock.wallMs(), latestMs - clock.wallMs()];
@@ -20,7 +20,7 @@ function newDate() {
 }
 
 for (const [where, jumpMs] of [["ahead", DAY_MS], ["back", -DAY_MS]] as const) {
-  Deno.test(`WallClockBounds.now() includes the right date after the clock jumped ${where}, and logs the jump once`, async () => {
+  Deno.test(`WallClockBounds.now() includes the true time after the clock jumps ${where}, and logs the jump once`, async () => {
     const { around, clock, logged } = newDate();
     await clock.runFor(HOUR_MS);
     assert.deepEqual(around(), [0, 0]);
@@ -35,7 +35,7 @@ for (const [where, jumpMs] of [["ahead", DAY_MS], ["back", -DAY_MS]] as const) {
   });
 }
 
-Deno.test("WallClockBounds.now() drops the old date one to two days after a jump", async () => {
+Deno.test("WallClockBounds.now() drops the old offset one to two days after a jump", async () => {
   const { around, clock, logged } = newDate();
   await clock.runFor(20 * HOUR_MS);
   clock.jumpWall(5 * DAY_MS);
@@ -45,7 +45,7 @@ Deno.test("WallClockBounds.now() drops the old date one to two days after a jump
   assert.deepEqual(logged, ["warn", "info"]);
 });
 
-Deno.test("WallClockBounds.now() remembers the last date after a long time without calls", async () => {
+Deno.test("WallClockBounds.now() keeps the last offset after a long time without calls", async () => {
   const { around, clock } = newDate();
   await clock.runFor(10 * DAY_MS);
   clock.jumpWall(DAY_MS);

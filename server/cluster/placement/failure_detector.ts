@@ -1,14 +1,14 @@
 /**
- * Decides when others take over from a node that isn't heard (spec/DECISIONS.md, 52 and 53).
+ * Decides when an unresponsive node is failed over (docs/internals/replication.md).
  *
- * | what the Raft leader sees | the node is gone after |
- * | ------------------------- | ---------------------- |
- * | the sign (`Peers.portClosedOf`), and so does a majority of the voters | no time |
- * | silence, and its machine doesn't keep a new connection open | `failoverMs` |
- * | silence, but its machine does: the process stands still | {@link PROCESS_PAUSE_MS} |
+ * | observation on the Raft leader | the node is down after |
+ * | ------------------------------ | ---------------------- |
+ * | closed port (`Peers.portClosedOf`), confirmed by a majority of the voters | no delay |
+ * | no contact, and the host does not keep a probe connection open | `failoverMs` |
+ * | no contact, but the host keeps it open: the process is paused | {@link PROCESS_PAUSE_MS} |
  *
- * ⛔ None of this proves anything: a firewall refuses connections to a node that lives. It says when a recovery begins,
- * and the recovery takes all its steps.
+ * ⛔ None of these observations proves a failure. For example, a firewall can refuse connections to a live node. They
+ * only decide when segment recovery starts, and recovery never skips a step.
  *
  * @module
  */
@@ -27,29 +27,29 @@ import {
   serve,
 } from "../../rpc/mod.ts";
 
-/** How long a process may stand still, milliseconds. */
+/** Maximum tolerated process pause, in milliseconds. */
 export const PROCESS_PAUSE_MS = 2500;
-/** A process that has stood still for longer than this has only `failoverMs` the next times, milliseconds … */
+/** Pause length that puts a node on probation, in milliseconds. Its later pauses are limited to `failoverMs`. */
 export const LONG_PROCESS_PAUSE_MS = 1500;
-/** … within this time. */
+/** Duration of the probation, in milliseconds. */
 export const PROBATION_MS = 60_000;
-/** So long before `failoverMs` is over, the machine is asked, milliseconds. */
+/** Time before the end of `failoverMs` at which the host is probed, in milliseconds. */
 const PROBE_BEFORE_MS = ACCEPT_MS + 50;
-/** How often a probe is looked at while its answer matters, milliseconds. */
+/** Polling interval for the state of a probe, in milliseconds. */
 const PROBE_POLL_MS = 25;
 
-/** A process of a node. */
+/** Identifies one process of a node. */
 interface NodeProcess {
   node: number;
   nodeEpoch: string;
 }
 
-/** Asks a voter whether it has the sign for this process. If it hasn't yet, it answers when it has, or after `failoverMs`. */
+/** Queries whether a voter has found this process's port closed. The voter waits up to `failoverMs` for that. */
 const DETECTOR_RPC = defineService("failureDetector", {
   isPortClosed: rpc<NodeProcess, boolean>(),
 });
 
-/** What the detector is made from. */
+/** Dependencies of {@link FailureDetector}. */
 export interface FailureDetectorParts {
   nodeId: number;
   metadata: () => Pick<MetadataState, "nodes">;
@@ -58,37 +58,37 @@ export interface FailureDetectorParts {
   clock: Clock;
   /** See `NodeConfig`. */
   config: { failoverMs: number };
-  /** Called when a majority has the sign for a node. */
+  /** Called when a majority of the voters has found a node's port closed. */
   onNodeDown: (node: number) => void;
 }
 
-/** What is known of a node since it was last heard. */
+/** The detector's state for one node since the last contact. */
 interface Silence {
   readonly sinceMs: number;
-  /** The voters that have the sign. `null`: they weren't asked. */
+  /** The voters that have found the port closed. `null` until they are queried. */
   witnesses: Set<number> | null;
   probe: PortProbe | null;
-  /** How long the process may stand still this time, milliseconds. */
+  /** Tolerated process pause for this outage, in milliseconds. */
   readonly processPauseMs: number;
 }
 
-/** One per node. */
+/** Detects failed nodes on the Raft leader. On other nodes, it serves the leader's queries about closed ports. */
 export class FailureDetector {
   readonly endpoints: Endpoints = serve(DETECTOR_RPC, {
     isPortClosed: (asked) => this.#awaitPortClosed(asked),
   });
   readonly #parts: FailureDetectorParts;
   readonly #silences: Map<number, Silence> = new Map();
-  /** When each node last stood still for long. */
+  /** Time of each node's last long process pause. */
   readonly #pausedForMs: Map<number, number> = new Map();
-  /** Resolves at this node's next sign. */
+  /** Resolves when this node next finds a peer's port closed. */
   #nextPortClosed = Promise.withResolvers<void>();
 
   constructor(parts: FailureDetectorParts) {
     this.#parts = parts;
   }
 
-  /** This node has the sign for another one. ⛔ Raft gives up its leader only for this, never for another node's word. */
+  /** Handles a peer's closed port. ⛔ Raft abandons its leader only on this local evidence, never on a peer's report. */
   onPeerPortClosed(node: number): void {
     this.#parts.raft.onLeaderDown(node);
     this.#nextPortClosed.resolve();
@@ -96,20 +96,20 @@ export class FailureDetector {
     if (this.#parts.raft.isLeader) this.#queryVoters(node);
   }
 
-  /** This node leads Raft now. */
+  /** Called when this node becomes the Raft leader. */
   onElected(): void {
     for (const node of this.#parts.peers.nodeIds()) {
       this.#silenceOf(node).witnesses = null;
       this.#queryVoters(node);
-      this.look(node);
+      this.msUntilDown(node);
     }
   }
 
   /**
-   * On the Raft leader: returns 0 if the node is gone. Otherwise it must be called again after so many milliseconds. Asks
-   * the node's machine when it is time.
+   * Returns 0 if the node is down, otherwise the delay until the next check, in milliseconds. Starts a probe of the
+   * node's host when one is due. Call it only on the Raft leader.
    */
-  look(node: number): number {
+  msUntilDown(node: number): number {
     const { clock, config: { failoverMs }, nodeId, peers } = this.#parts;
     if (node === nodeId) return Infinity;
     const silence = this.#silenceOf(node);
@@ -119,7 +119,7 @@ export class FailureDetector {
     if (silentMs < failoverMs - PROBE_BEFORE_MS) return failoverMs - PROBE_BEFORE_MS - silentMs;
     silence.probe ??= peers.probe(node, PROCESS_PAUSE_MS);
     if (silentMs < failoverMs) return failoverMs - silentMs;
-    // ⛔ Silence counts only when the machine has had time to answer. A node that was just elected hasn't asked before.
+    // ⛔ Wait until the host has had time to respond to the probe. A newly elected leader has only just started it.
     if (silence.probe?.state === "asked") return PROBE_POLL_MS;
     if (silence.probe?.state !== "open") return 0;
     if (silentMs > LONG_PROCESS_PAUSE_MS) this.#pausedForMs.set(node, clock.nowMs());
@@ -137,7 +137,7 @@ export class FailureDetector {
     const known = this.#silences.get(node);
     if (known?.sinceMs === sinceMs) return known;
     known?.probe?.close();
-    // ⛔ A node that swaps may stand still for two seconds again and again. Nobody would ever replace it.
+    // ⛔ Without probation, a swapping node that repeatedly pauses for two seconds would never be failed over.
     const isOnProbation = sinceMs - (this.#pausedForMs.get(node) ?? -Infinity) < PROBATION_MS;
     const processPauseMs = isOnProbation ? config.failoverMs : PROCESS_PAUSE_MS;
     const silence = { sinceMs, witnesses: null, probe: null, processPauseMs };
@@ -145,21 +145,21 @@ export class FailureDetector {
     return silence;
   }
 
-  /** ⛔ One node's sign isn't enough: a firewall between two nodes that restarts would cause a failover. */
+  /** ⛔ One witness is not enough. Otherwise restarting a firewall between two nodes would cause a failover. */
   #hasMajority(node: number, { witnesses }: Silence): boolean {
     if (witnesses === null || this.#signed(node) === null) return false;
     const { voters } = this.#parts.raft.status.config;
     return voters.filter((id) => witnesses.has(id)).length >= majorityOf(voters.length);
   }
 
-  /** The process that metadata knows of the node, if this node has the sign for it. */
+  /** Returns the node's registered process if this node has found its port closed, otherwise `null`. */
   #signed(node: number): NodeProcess | null {
     const nodeEpoch = this.#parts.peers.portClosedOf(node);
     const isKnown = this.#parts.metadata().nodes.get(node)?.nodeEpoch === nodeEpoch;
     return nodeEpoch !== null && isKnown ? { node, nodeEpoch } : null;
   }
 
-  /** Once for each silence. If too few answer, the silence decides. */
+  /** Queries the voters, once per outage. If too few confirm the closed port, the timeout applies. */
   #queryVoters(node: number): void {
     const { nodeId, onNodeDown, peers, raft } = this.#parts;
     const signed = this.#signed(node);
@@ -183,7 +183,7 @@ export class FailureDetector {
     const { clock, config, peers } = this.#parts;
     const deadlineMs = clock.nowMs() + config.failoverMs;
     for (let next = null; peers.portClosedOf(node) !== nodeEpoch;) {
-      // After `stop` it is the same one.
+      // `stop()` resolves the promise without replacing it.
       if (next === this.#nextPortClosed) return false;
       next = this.#nextPortClosed;
       if (!await withLimit(clock, deadlineMs - clock.nowMs(), next.promise)) return false;

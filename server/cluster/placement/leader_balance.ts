@@ -1,9 +1,9 @@
 /**
- * Chooses leaders, so that each node leads about as many partitions of a topic as the others. Pure.
+ * Chooses leaders so that each node leads about the same number of a topic's partitions. Pure.
  *
- * Clients of a topic with several partitions look for leaders every few minutes. So a partition keeps its leader at a
- * planned rollover (`leader_balancer.ts` moves some if a node leads too many). With one partition, leadership goes around: the load of a busy
- * topic spreads over the nodes with its segments.
+ * Clients refresh their metadata only every few minutes, so a partition of a multi-partition topic keeps its leader at
+ * a rollover. `leader_balancer.ts` corrects any imbalance. The leadership of a single-partition topic rotates with each
+ * segment, which spreads the load of a busy topic across the nodes.
  *
  * @module
  */
@@ -13,8 +13,8 @@ import { type LeaderCounts, openSegmentOf, type PartitionInfo } from "../../meta
 import { isOverloadedLeader } from "./leader_moves.ts";
 
 /**
- * The next available node after `current`, round robin in the order of ids. Returns `current` only if no other node is
- * available. `available`: the ids of the nodes that may get new segments, in any order.
+ * Returns the next available node after `current`, round-robin by id, or `current` if no other node is available.
+ * `available` lists the nodes that accept new segments, in any order.
  */
 export function nextLeader(current: number, available: readonly number[]): number {
   const others = othersThan(current, available);
@@ -22,8 +22,8 @@ export function nextLeader(current: number, available: readonly number[]): numbe
 }
 
 /**
- * The next leader of a topic with one partition: the next node in turn that doesn't lead clearly too many. When a node is
- * gone, all its partitions move at once, and without that the next one would get them all. `leads`: of all topics.
+ * Returns the next leader of a single-partition topic: round-robin, skipping overloaded nodes. Otherwise all partitions
+ * of a failed node would move to the same successor. `leads` counts the partitions of all topics.
  */
 export function leaderInTurn(
   current: number,
@@ -36,8 +36,8 @@ export function leaderInTurn(
 }
 
 /**
- * The leaders of new partitions: always one of the nodes that lead the fewest of the topic, in turn. `turn` says where
- * to begin, so that not all topics begin with the same node.
+ * Returns the leaders of new partitions, round-robin among the nodes that lead the fewest partitions of the topic.
+ * `turn` is the start index, so that topics do not all start on the same node.
  */
 export function firstLeaders(
   partitions: number,
@@ -61,8 +61,8 @@ export function firstLeaders(
 }
 
 /**
- * The leader of the next segment of a topic with several partitions: the same node, if it is available. Otherwise all
- * partitions of that node move now, and in turn each of the others gets its part.
+ * Returns the leader of the next segment in a multi-partition topic. The current leader stays if it is available.
+ * Otherwise its partitions are distributed round-robin across the other nodes.
  */
 export function stickyLeader(partition: PartitionInfo, available: readonly number[]): number {
   const { index, topic } = partition;
@@ -76,7 +76,7 @@ function othersThan(node: number, available: readonly number[]): number[] {
   return available.filter((id) => id !== node).sort((a, b) => a - b);
 }
 
-/** A number from 0 to 1 that looks random, and is always the same for the same text (FNV-1a, then mixed). */
+/** Hashes a string to a number in [0, 1), using FNV-1a and a mixing step. */
 function fractionOf(text: string): number {
   let hash = 0x811c9dc5;
   for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);

@@ -3,7 +3,7 @@ import { type MetadataState, openSegmentOf } from "../../metadata/mod.ts";
 import { creation, sealing, stateAfter } from "../../../tests/helpers/metadata/mod.ts";
 import { firstLeaders, leaderInTurn, nextLeader, stickyLeader } from "./leader_balance.ts";
 
-Deno.test("nextLeader() returns the available nodes in turn, in the order of their ids", () => {
+Deno.test("nextLeader() returns the available nodes round-robin by id", () => {
   assert.equal(nextLeader(1, [3, 1, 2]), 2);
   assert.equal(nextLeader(2, [3, 1, 2]), 3);
   assert.equal(nextLeader(3, [3, 1, 2]), 1);
@@ -15,7 +15,7 @@ Deno.test("nextLeader() skips dead nodes, and returns the same node only if no o
   assert.equal(nextLeader(1, [1]), 1);
 });
 
-/** All partitions that the node leads get their next leader, one after the other. */
+/** Moves each partition that the node leads to its next leader, sequentially. */
 function takeOver(state: MetadataState, node: number, available: readonly number[]): number[] {
   for (const partition of state.partitions.values()) {
     const { leader, number } = openSegmentOf(partition);
@@ -27,14 +27,14 @@ function takeOver(state: MetadataState, node: number, available: readonly number
   return [1, 2, 3].map((id) => state.leads.of(id));
 }
 
-/** Topics with one partition, of which three nodes lead a hundred each. */
+/** Single-partition topics, of which three nodes lead 100 each. */
 function singleTopics(): MetadataState {
   return stateAfter(
     Array.from({ length: 300 }, (_, i) => creation([1 + i % 3], { topic: `t${i}` })),
   );
 }
 
-Deno.test("leaderInTurn() spreads what a node led, also if all nodes restart one after the other", () => {
+Deno.test("leaderInTurn() spreads a node's partitions, including during a rolling restart", () => {
   const state = singleTopics();
   for (const gone of [1, 2, 3]) {
     const counts = takeOver(state, gone, [1, 2, 3].filter((id) => id !== gone));
@@ -42,12 +42,12 @@ Deno.test("leaderInTurn() spreads what a node led, also if all nodes restart one
   }
 });
 
-Deno.test("leaderInTurn() leaves partitions to a node that is back at once, before the others lead too many", () => {
+Deno.test("leaderInTurn() leaves partitions on a quickly restarted node rather than overload the others", () => {
   const counts = takeOver(singleTopics(), 1, [1, 2, 3]);
   assert.ok(Math.max(...counts) <= 1.1 * 100 + 2, `${counts}`);
 });
 
-Deno.test("firstLeaders() returns each node in turn, at first those that lead the fewest", () => {
+Deno.test("firstLeaders() assigns round-robin, starting with the least loaded nodes", () => {
   const available = [3, 1, 2];
   assert.deepEqual([0, 1, 2, 3].flatMap((turn) => firstLeaders(1, { available, turn })), [
     1,
@@ -66,7 +66,7 @@ function topicLedBy(leaders: readonly number[]): MetadataState {
   return stateAfter([creation([1], { partitions })]);
 }
 
-Deno.test("stickyLeader() keeps the leader, and spreads the partitions of a node that is gone", () => {
+Deno.test("stickyLeader() keeps the leader, and spreads the partitions of a node that is down", () => {
   const { leads, partitions } = topicLedBy(Array.from({ length: 40 }, (_, i) => 1 + i % 4));
   const after = (available: readonly number[]) => {
     const leaders = [...partitions.values()].map((partition) => stickyLeader(partition, available));

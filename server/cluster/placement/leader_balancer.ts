@@ -1,8 +1,8 @@
 /**
- * Says when a node gives partitions to others, because it leads more than its share.
+ * Decides when a node that leads too many partitions transfers leadership to other nodes.
  *
- * A restarted node leads nothing at first, and when all nodes have been restarted, one after the other, one of them leads
- * nearly everything. Segments that fill even that out (`leader_balance.ts`), but that may take days.
+ * A restarted node initially leads nothing, so after a rolling restart one node leads almost all partitions. Rollovers
+ * reduce the imbalance (`leader_balance.ts`), but that can take days.
  *
  * @module
  */
@@ -14,16 +14,16 @@ import type { Liveness } from "./liveness.ts";
 import { FREE_SHARE_MIN, type Topology } from "./topology.ts";
 
 /**
- * How many partitions a node gives away at each regular check. Their clients wait for some milliseconds, and each one gets
- * a new segment. So ten thousand partitions take about five minutes.
+ * Maximum number of leadership transfers per periodic check. Each transfer starts a new segment and delays clients by a
+ * few milliseconds. At this rate, 10,000 partitions take about five minutes.
  */
 const MOVES_PER_CHECK = 250;
-/** The wait after moves that others have undone doubles so many times at most: to two hours, by default. */
+/** Maximum number of times the backoff after reverted transfers doubles. By default it reaches two hours. */
 const DOUBLINGS_MAX = 6;
-/** A node gets partitions only with this free share. With less, they would soon leave it again for lack of space. */
+/** Minimum free fraction of a receiving node's volume. With less, the node would soon lose the partitions again. */
 const RECEIVER_FREE_SHARE_MIN = 1.5 * FREE_SHARE_MIN;
 
-/** What a balancer is made from. */
+/** Dependencies of {@link LeaderBalancer}. */
 export interface LeaderBalancerParts {
   nodeId: number;
   metadata: () => Pick<MetadataState, "nodes" | "draining" | "leads">;
@@ -34,19 +34,19 @@ export interface LeaderBalancerParts {
   afterMs: number;
 }
 
-/** One per node. */
+/** Tracks cluster stability and this node's leader load. `Housekeeping` requests a plan at each periodic check. */
 export class LeaderBalancer {
   readonly #parts: LeaderBalancerParts;
-  /** The nodes at the last check, with their node epochs, and whether the others do without them. */
+  /** Fingerprint of the nodes at the last check: their ids, node epochs, and whether they are lost. */
   #nodes = "";
-  /** Since when they have been the same. */
+  /** Time since which the fingerprint has been unchanged. */
   #sameSinceMs = Infinity;
-  /** Since when this node has led clearly too many partitions. */
+  /** Time since which this node has been overloaded. */
   #overloadedSinceMs = Infinity;
   #last: LeaderMoves | null = null;
   /**
-   * How often in a row others have undone what it did. ⛔ This node may be able to reach one that the Raft leader can't: then
-   * each partition would come back at once, and get new segments without end. So it waits twice as long each time.
+   * Number of consecutive plans that were reverted. Each one doubles the backoff. ⛔ This node may reach a target that
+   * the Raft leader cannot. Every transfer would then fail over immediately, and create new segments indefinitely.
    */
   #timesUndone = 0;
 
@@ -55,8 +55,8 @@ export class LeaderBalancer {
   }
 
   /**
-   * Call this at each regular check. Returns what this node should give away now; `null`: nothing, since a node was
-   * started, lost or removed lately. Clients and replicas need some time then, and the next node may be about to restart.
+   * Returns the transfers that this node should make now. Returns `null` if a node has recently started, failed or been
+   * removed, because clients and replicas need time to settle, and a rolling restart may be in progress.
    */
   plan(): LeaderMoves | null {
     const { afterMs, clock, liveness, metadata, nodeId: node, topology } = this.#parts;
@@ -72,17 +72,17 @@ export class LeaderBalancer {
     if (now !== this.#nodes || draining.size > 0 || last?.wereUndone) this.#sameSinceMs = nowMs;
     this.#nodes = now;
     this.#last = null;
-    // A node that stops returns with another node epoch. But one that has too much to do may only be silent for a
-    // moment, again and again. Then the wait goes on, or such a node would never be relieved.
+    // A restarted node has a new node epoch, which resets the wait. Brief unresponsiveness does not reset it.
+    // Otherwise an overloaded node that is often unresponsive would never be relieved.
     if (![...nodes.keys()].every((id) => available.includes(id) || isGone(id))) return null;
     const receivers = topology().leadersAmong(available, RECEIVER_FREE_SHARE_MIN);
     const leaders = available.filter((id) => id === node || receivers.includes(id));
-    // The leaders of busy topics with one partition change all the time. Only what lasts counts.
+    // Leaders of busy single-partition topics change constantly, so only sustained overload counts.
     if (!isOverloadedLeader(node, { available: leaders, leads })) {
       this.#overloadedSinceMs = Infinity;
     } else this.#overloadedSinceMs = Math.min(this.#overloadedSinceMs, nowMs);
     if (nowMs - this.#sameSinceMs < afterMs * 2 ** this.#timesUndone) return null;
-    // Moves within topics change the sum, too. So they come first.
+    // Balance within topics first, because that also changes the totals.
     const isOfAllTopics = last?.isWithinTopics === false &&
       nowMs - this.#overloadedSinceMs >= afterMs;
     const movesMax = MOVES_PER_CHECK;

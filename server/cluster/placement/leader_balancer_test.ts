@@ -37,7 +37,7 @@ function start() {
     clock,
     afterMs: AFTER_MS,
   });
-  /** The partitions that node 1 gives away at the next check. */
+  /** Returns the partitions that node 1 transfers at the next check. */
   const check = async () => {
     await clock.runFor(CHECK_MS);
     const moves = balancer.plan();
@@ -45,7 +45,7 @@ function start() {
       .filter((one) => openSegmentOf(one).leader === 1 && moves?.nextLeaderOf(one))
       .map(({ name }) => name);
   };
-  /** Checks until something is given away, and returns how long that took. */
+  /** Runs checks until a transfer occurs, and returns the elapsed time. */
   const untilGiven = async () => {
     const beginMs = clock.nowMs();
     while ((await check()).length === 0) assert.ok(clock.nowMs() - beginMs < 100 * AFTER_MS);
@@ -54,14 +54,14 @@ function start() {
   return { state, silent, lost, check, untilGiven };
 }
 
-/** Another node leads the partition from here on. */
+/** Changes the partition's leader. */
 function lead(state: MetadataState, partition: string, nextLeader: number): void {
   const { number, leaderNodeEpoch } = state.partitions.get(partition)!.segments.at(-1)!;
   const fields = { expectedNodeEpoch: leaderNodeEpoch, nextLeader, nextReplicas: REPLICAS };
   assert.deepEqual(state.apply(sealing(number, 0, { partition, ...fields }), []), { ok: true });
 }
 
-Deno.test("LeaderBalancer waits until the nodes have been the same for a while", async () => {
+Deno.test("LeaderBalancer waits until the membership has been stable for a while", async () => {
   const { lost, state, untilGiven } = start();
   assert.ok(await untilGiven() >= AFTER_MS);
   lost.add(3);
@@ -73,7 +73,7 @@ Deno.test("LeaderBalancer waits until the nodes have been the same for a while",
   assert.ok(await untilGiven() <= CHECK_MS, "nothing has happened");
 });
 
-Deno.test("LeaderBalancer doesn't begin to wait anew when a node is silent for a moment", async () => {
+Deno.test("LeaderBalancer does not restart the wait when a node is briefly unresponsive", async () => {
   const { check, silent, untilGiven } = start();
   for (let ms = 0; ms < AFTER_MS; ms += 2 * CHECK_MS) {
     silent.add(2);
@@ -84,7 +84,7 @@ Deno.test("LeaderBalancer doesn't begin to wait anew when a node is silent for a
   assert.ok(await untilGiven() <= 2 * CHECK_MS);
 });
 
-Deno.test("LeaderBalancer gives nothing away while a node stops or is drained", async () => {
+Deno.test("LeaderBalancer transfers nothing while a node is stopping or draining", async () => {
   const { check, silent, state, untilGiven } = start();
   await untilGiven();
   for (const id of [1, 3]) {
@@ -97,7 +97,7 @@ Deno.test("LeaderBalancer gives nothing away while a node stops or is drained", 
   for (let i = 0; i < 30; i++) assert.deepEqual(await check(), []);
 });
 
-Deno.test("LeaderBalancer moves topics with one partition last, and only if this node has led too many for a while", async () => {
+Deno.test("LeaderBalancer moves single-partition topics last, and only after sustained overload", async () => {
   const { check, state, untilGiven } = start();
   await untilGiven();
   assert.deepEqual(await check(), ["wide", "wide/1"]);
@@ -107,7 +107,7 @@ Deno.test("LeaderBalancer moves topics with one partition last, and only if this
   assert.deepEqual(await check(), []);
   assert.equal((await check()).length, 2);
 
-  // The leaders of busy topics go around.
+  // The leaders of busy topics rotate.
   for (let i = 0; i < 30; i++) {
     for (const topic of singles) lead(state, topic, i % 2 === 0 ? 2 : 1);
     assert.deepEqual(await check(), []);
@@ -115,7 +115,7 @@ Deno.test("LeaderBalancer moves topics with one partition last, and only if this
   assert.ok(await untilGiven() >= AFTER_MS - CHECK_MS);
 });
 
-Deno.test("LeaderBalancer waits longer each time when others undo what it did, up to a limit", async () => {
+Deno.test("LeaderBalancer backs off exponentially, up to a limit, when its transfers are reverted", async () => {
   const { check, state, untilGiven } = start();
   const waitsMs: number[] = [];
   for (let i = 0; i < 8; i++) {
@@ -132,17 +132,17 @@ Deno.test("LeaderBalancer waits longer each time when others undo what it did, u
   assert.notDeepEqual(await check(), [], "this one has stayed there");
 });
 
-Deno.test("LeaderBalancer waits longer each time if others take over from only one of the nodes that it gave to", async () => {
+Deno.test("LeaderBalancer also backs off if only the transfers to one target are reverted", async () => {
   const { check, state, untilGiven } = start();
   const waitsMs: number[] = [];
   for (let i = 0; i < 4; i++) {
     waitsMs.push(await untilGiven());
     if (i === 0) lead(state, "wide", 2);
-    // The Raft leader can't reach node 3, so node 2 gets what that led.
+    // The Raft leader cannot reach node 3, so its partitions fail over to node 2.
     lead(state, "wide/1", 3);
     lead(state, "wide/1", 2);
     assert.deepEqual(await check(), []);
-    // Node 2 leads too much now.
+    // Node 2 is now overloaded.
     lead(state, "wide/1", 1);
   }
   assert.deepEqual(waitsMs.map((ms) => Math.floor(ms / AFTER_MS)), [1, 2, 4, 8]);

@@ -1,5 +1,5 @@
 /**
- * Chooses the partitions that a node gives to others, because it leads more than its share. Pure.
+ * Chooses the partitions whose leadership an overloaded node transfers. Pure.
  *
  * @module
  */
@@ -13,12 +13,12 @@ import {
 } from "../../metadata/mod.ts";
 
 /**
- * A node leads clearly too many partitions if it leads more than its share by this part of it, and by more than one. The
- * leaders of topics with one partition change with each segment, so smaller differences come and go. As in Kafka.
+ * Tolerated leader imbalance, as in Kafka. A node is overloaded if it exceeds the average by this fraction plus one
+ * partition. Smaller differences are transient, because single-partition topics change leaders with each segment.
  */
 const EXCESS_MAX = 0.1;
 
-/** Whether the node leads clearly more than its share of all partitions. `available`: the nodes that share them. */
+/** Whether the node exceeds the tolerated imbalance across all topics. The average is taken over `available`. */
 export function isOverloadedLeader(
   node: number,
   { available, leads }: { available: readonly number[]; leads: LeaderCounts },
@@ -26,47 +26,47 @@ export function isOverloadedLeader(
   return leads.of(node) > (1 + EXCESS_MAX) * shareOf(leads, available) + 1;
 }
 
-/** What a plan is made for. */
+/** The inputs of a {@link LeaderMoves} plan. */
 export interface LeaderMovesParts {
-  /** The node that gives partitions away. */
+  /** The node that transfers leadership. */
   node: number;
-  /** The nodes that may get new segments, this one included. */
+  /** The nodes that accept new segments, including this one. */
   available: readonly number[];
-  /** Those of them that share the partitions, this one included. Default: all. */
+  /** The available nodes that are eligible to lead, including this one. Default: all. */
   leaders?: readonly number[];
-  /** How many partitions of all topics each node leads. */
+  /** Number of partitions that each node leads, across all topics. */
   leads: LeaderCounts;
-  /** Whether it gives away what it leads too many of in all topics together. Otherwise only what it does in one topic. */
+  /** Whether to also balance the totals across all topics. Otherwise each topic is balanced separately. */
   isOfAllTopics: boolean;
-  /** How many partitions it gives away at most. */
+  /** Maximum number of transfers. */
   movesMax: number;
 }
 
-/** How many partitions each node leads after the moves so far. */
+/** Leader counts after the transfers planned so far. */
 interface Planned {
   counts: LeaderCounts;
-  /** Whether this node has given away some of these. */
+  /** Whether the plan has already transferred one of these partitions. */
   hasTransferred: boolean;
 }
 
 /**
- * A plan for one moment. Ask it for each partition that the node leads.
+ * A plan of leadership transfers for one check. The caller queries it for each partition that the node leads.
  *
- * All nodes plan at the same time, by metadata that may be a little old. If each of them gave partitions to the node that
- * leads the fewest, that one would soon lead too many. So only the node that leads the most gives some away, down to its
- * share. The next one has its turn when metadata shows that.
+ * All nodes plan concurrently, from slightly stale metadata. If they all transferred partitions to the least loaded
+ * node, it would become overloaded. Therefore only the most loaded node transfers, until it reaches the average. The
+ * next node follows when metadata reflects the change.
  */
 export class LeaderMoves {
   readonly #parts: LeaderMovesParts;
   readonly #leaders: readonly number[];
   readonly #others: readonly number[];
   readonly #all: Planned;
-  /** Topics with a move. */
+  /** Planned counts of the topics that have a transfer. */
   readonly #topics: Map<TopicInfo, Planned> = new Map();
   #left: number;
   #isWithinTopics = false;
-  /** What it gives away, to which node, and the segment that is sealed for that. */
-  readonly #given: { partition: PartitionInfo; segment: number; next: number }[] = [];
+  /** The planned transfers: the partition, the segment that is sealed, and the new leader. */
+  readonly #transfers: { partition: PartitionInfo; segment: number; next: number }[] = [];
 
   constructor(parts: LeaderMovesParts) {
     this.#parts = parts;
@@ -76,19 +76,19 @@ export class LeaderMoves {
     this.#left = parts.movesMax;
   }
 
-  /** Whether a topic had too many of its partitions on this node. */
+  /** Whether the plan corrects an imbalance within a topic. */
   get isWithinTopics(): boolean {
     return this.#isWithinTopics;
   }
 
   /**
-   * Whether others have taken over most of what one node got. ⛔ Not all moves need be undone: the Raft leader may reach one
-   * node that got some, and not the other. And what it takes over goes to any node, not only back to this one.
+   * Whether most partitions transferred to some node have since failed over. ⛔ Check each target separately, because
+   * the Raft leader may reach only some of them. A failover can choose any node, not only this one.
    */
   get wereUndone(): boolean {
     return this.#parts.available.some((node) => {
       if (node === this.#parts.node) return false;
-      const given = this.#given.filter(({ next }) => next === node);
+      const given = this.#transfers.filter(({ next }) => next === node);
       const lost = given.filter(({ partition, segment }) => {
         const { leader, number } = openSegmentOf(partition);
         return leader !== node && number > segment + 1;
@@ -97,11 +97,11 @@ export class LeaderMoves {
     });
   }
 
-  /** The node that is to lead the partition instead of this one; `null`: the partition stays. */
+  /** Returns the partition's new leader, or `null` if leadership stays on this node. */
   nextLeaderOf(partition: PartitionInfo): number | null {
     const { topic } = partition;
     const { isOfAllTopics, node } = this.#parts;
-    // The leader of an internal topic coordinates consumer groups.
+    // Do not move internal topics, because their leaders are group coordinators.
     if (this.#left === 0 || isInternal(topic.name)) return null;
     if (partition.assigned !== undefined) return this.#returned(partition, partition.assigned);
     if (topic.partitions.length === 1 && !isOfAllTopics) return null;
@@ -112,7 +112,7 @@ export class LeaderMoves {
       ofTopic.hasTransferred = true;
     } else if (isOfAllTopics) {
       const share = shareOf(this.#all.counts, this.#leaders);
-      // The topic must not be spread less evenly than before.
+      // The transfer must not increase the imbalance within the topic.
       const hasFewer = (id: number) => ofTopic.counts.of(id) < ofTopic.counts.of(node);
       next = this.#receiver(this.#all, (id) => this.#all.counts.of(id) < share && hasFewer(id));
       if (next !== null) this.#all.hasTransferred = true;
@@ -126,25 +126,25 @@ export class LeaderMoves {
       counts.add(node, -1);
       counts.add(next, 1);
     }
-    return this.#give(partition, next);
+    return this.#transfer(partition, next);
   }
 
-  /** A partition returns to the nodes that a client has assigned to it, when they are available again. */
+  /** Moves a partition back to its explicitly assigned nodes when they are available again. */
   #returned(partition: PartitionInfo, assigned: readonly number[]): number | null {
     const { leader, replicas } = openSegmentOf(partition);
     const wanted = assigned.filter((id) => this.#parts.available.includes(id));
     const [first = leader] = wanted;
     const isThere = first === leader && wanted.every((id) => replicas.includes(id));
-    return isThere ? null : this.#give(partition, first);
+    return isThere ? null : this.#transfer(partition, first);
   }
 
-  #give(partition: PartitionInfo, next: number): number {
+  #transfer(partition: PartitionInfo, next: number): number {
     this.#left--;
-    this.#given.push({ partition, segment: openSegmentOf(partition).number, next });
+    this.#transfers.push({ partition, segment: openSegmentOf(partition).number, next });
     return next;
   }
 
-  /** The node that leads the fewest of these partitions, if it and this one are more even after a move. */
+  /** Returns the node that leads the fewest of these partitions, if a transfer to it reduces the imbalance. */
   #receiver(
     { counts, hasTransferred }: Planned,
     isAllowed: (id: number) => boolean,

@@ -3,8 +3,8 @@ import { type Command, type MetadataState, openSegmentOf } from "../../metadata/
 import { creation, sealing, stateAfter } from "../../../tests/helpers/metadata/mod.ts";
 import { isOverloadedLeader, LeaderMoves } from "./leader_moves.ts";
 
-/** More rounds than any of these clusters needs. */
-const ROUNDS_MAX = 100;
+/** More iterations than any of these clusters needs. */
+const PASSES_MAX = 100;
 
 /** Topics with a partition for each of these leaders. */
 function creations(topics: readonly (readonly number[])[]): Command[] {
@@ -23,7 +23,7 @@ function repeat<T>(count: number, item: T): T[] {
   return Array.from({ length: count }, () => item);
 }
 
-/** A node with metadata of its own, which may be old. */
+/** A node with its own, possibly stale, metadata. */
 class Node {
   readonly state: MetadataState;
   #applied = 0;
@@ -39,7 +39,7 @@ class Node {
     }
   }
 
-  /** The seals by which this node gives partitions away now. */
+  /** Returns the seal commands with which this node would transfer partitions now. */
   plan(available: readonly number[], movesMax: number): Command[] {
     const { id: node, state } = this;
     const { leads } = state;
@@ -58,28 +58,28 @@ class Node {
 }
 
 /**
- * All nodes plan at the same time, again and again, until they move nothing. Each one lacks the last `behind` changes of
- * the round before, times its place among the nodes. Returns how many partitions were moved, and the cluster's metadata.
+ * All nodes plan concurrently until nothing moves. The nth node lacks the last n × `behind` changes of the previous
+ * iteration. Returns the number of moved partitions and the cluster's metadata.
  */
 function settle(
   topics: readonly (readonly number[])[],
   { nodes, behind = 0, movesMax = Infinity }: { nodes: number; behind?: number; movesMax?: number },
-): { moves: number; rounds: number; state: MetadataState; leads: number[] } {
+): { moves: number; passes: number; state: MetadataState; leads: number[] } {
   const commands = creations(topics);
   const state = stateAfter(commands);
   const available = Array.from({ length: nodes }, (_, i) => i + 1);
   const views = available.map((id) => new Node(id, commands));
   const log: Command[] = [];
-  // Moves of all topics together only begin in the second round.
-  for (let rounds = 0, quiet = 0; rounds < ROUNDS_MAX; rounds++) {
+  // Balancing across all topics starts only in the second iteration.
+  for (let passes = 0, quiet = 0; passes < PASSES_MAX; passes++) {
     const seals = views.flatMap((view) => view.plan(available, movesMax));
-    // A segment is sealed once, whoever knows it.
+    // A segment can be sealed only once, even by a node with stale metadata.
     const moved = seals.filter((seal) => state.apply(seal, []).ok);
     log.push(...moved);
     quiet = moved.length > 0 ? 0 : quiet + 1;
     if (quiet === 3) {
       const leads = available.map((id) => state.leads.of(id));
-      return { moves: log.length, rounds, state, leads };
+      return { moves: log.length, passes, state, leads };
     }
     const lack = quiet > 0 ? 0 : behind;
     views.forEach((view, i) => view.learn(log, Math.max(0, log.length - i * lack)));
@@ -90,7 +90,7 @@ function settle(
 for (const behind of [0, 1, 5]) {
   const when = behind === 0 ? "" : `, with metadata that is ${behind} changes old or more`;
 
-  Deno.test(`LeaderMoves spread what one node leads, and move no more than that takes${when}`, () => {
+  Deno.test(`LeaderMoves spreads one node's partitions with the minimum number of moves${when}`, () => {
     for (const nodes of [3, 5]) {
       const share = Math.ceil(12 / nodes);
       const topic = settle([repeat(12, 1)], { nodes, behind });
@@ -102,7 +102,7 @@ for (const behind of [0, 1, 5]) {
     }
   });
 
-  Deno.test(`LeaderMoves of several nodes at once fill up the others${when}`, () => {
+  Deno.test(`LeaderMoves converges when several nodes plan concurrently${when}`, () => {
     // After a rolling restart of five nodes, the last one leads nothing.
     const four = settle([[1, 1, 1, 2, 2, 2, 3, 3, 3, 4, 4, 4]], { nodes: 5, behind });
     assert.deepEqual([...four.leads].sort(), [2, 2, 2, 3, 3]);
@@ -113,7 +113,7 @@ for (const behind of [0, 1, 5]) {
     assert.equal(five.moves, 20);
   });
 
-  Deno.test(`LeaderMoves even out topics first, then all together${when}`, () => {
+  Deno.test(`LeaderMoves balances within topics first, then across all topics${when}`, () => {
     const pairs = settle(repeat(300, [1, 1]), { nodes: 3, behind });
     assert.ok(Math.max(...pairs.leads) <= 221, `${pairs.leads}`);
     assert.ok(pairs.moves <= 420, `${pairs.moves} moves`);
@@ -123,15 +123,15 @@ for (const behind of [0, 1, 5]) {
   });
 }
 
-Deno.test("LeaderMoves of ten thousand partitions take some rounds, and none moves twice", () => {
-  const { leads, moves, rounds, state } = settle(repeat(10_000, [1]), { nodes: 3, movesMax: 250 });
+Deno.test("LeaderMoves balances 10,000 partitions in a few iterations, moving none twice", () => {
+  const { leads, moves, passes, state } = settle(repeat(10_000, [1]), { nodes: 3, movesMax: 250 });
   assert.ok(Math.max(...leads) <= 1.1 * 10_000 / 3 + 1, `${leads}`);
-  assert.ok(rounds > 20 && rounds < 35, `${rounds} rounds`);
+  assert.ok(passes > 20 && passes < 35, `${passes} passes`);
   assert.equal(moves, 10_000 - leads[0]!);
   assert.ok([...state.partitions.values()].every(({ segments }) => segments.length <= 2));
 });
 
-Deno.test("LeaderMoves leave small differences and internal topics alone", () => {
+Deno.test("LeaderMoves ignores small imbalances and internal topics", () => {
   for (const topics of [[1], [1, 1, 2], [...repeat(12, 1), ...repeat(9, 2), ...repeat(9, 3)]]) {
     assert.equal(settle(single(topics), { nodes: 3 }).moves, 0);
   }

@@ -1,5 +1,5 @@
 /**
- * Which nodes this one can count on, by what it hears from them and what they say of themselves.
+ * Derives the liveness and availability of nodes from their connections and announcements.
  *
  * @module
  */
@@ -10,12 +10,12 @@ import type { MetadataState, NodeInfo } from "../../metadata/mod.ts";
 import type { Peers } from "../../rpc/mod.ts";
 
 /**
- * How long the Raft leader and a node that it hears can't both connect to each other, or the node confirms nothing to Raft,
- * until others take over from that node, milliseconds. Longer than a connection takes on a busy machine.
+ * Failover timeout for a node that is still in contact but has only one-way connectivity with the Raft leader, or
+ * acknowledges no Raft entries, in milliseconds. It is longer than connecting takes on a busy host.
  */
 export const UNREACHABLE_MS = 10_000;
 
-/** What liveness is made from. */
+/** Dependencies of {@link Liveness}. */
 export interface LivenessParts {
   nodeId: number;
   metadata: () => Pick<MetadataState, "nodes" | "draining">;
@@ -29,23 +29,23 @@ export interface LivenessParts {
     | "lastContactMs"
   >;
   raft: Pick<RaftNode, "stalledMs">;
-  /** Nodes that have said that they take no new segments. */
+  /** Nodes that have announced that they accept no new segments. */
   unavailableNodes: {
     readonly isEmpty: boolean;
     has(node: NodeInfo): boolean;
     failoverAtMs(node: NodeInfo | undefined): number;
   };
-  /** What this node says of itself. */
+  /** This node's own availability. */
   own: { readonly isLeaving: boolean; readonly isDiskFull: boolean };
   clock: Pick<Clock, "nowMs">;
   /** See `NodeConfig`. */
   config: { failoverMs: number; repairAfterMs: number };
 }
 
-/** One per node. */
+/** This node's view of which nodes are live, available or lost. Placement, repair and failover query it. */
 export class Liveness {
   readonly #parts: LivenessParts;
-  /** Silence counts from this time at the earliest. */
+  /** Start time of this node. Time without contact is never measured from an earlier time. */
   readonly #startedMs: number;
 
   constructor(parts: LivenessParts) {
@@ -54,37 +54,40 @@ export class Liveness {
   }
 
   /**
-   * The nodes that may get new segments: this one, and those that are connected and were heard recently, without those
-   * that are drained or have said that they stop. If no other node is left, those are used, too.
+   * Returns the nodes that accept new segments: this node, and connected peers with recent contact. Unavailable peers
+   * are excluded. Draining nodes, and this node while it is unavailable, are used only if no other node remains.
    *
-   * ⛔ A killed process still counts as heard for a while after its connection broke. It must not be given a segment.
-   * Neither must the same node when it is started again, before its new node epoch is registered: metadata would assign
-   * the segment to the old one, and only a recovery could free it. And if others would take over from a node at once, each
-   * recovery would be followed by the next. A process that stands still keeps what it leads for a while, but gets no more.
+   * ⛔ These nodes must not be assigned a segment:
+   *
+   * - A killed process, whose last contact is still recent although its connection is closed.
+   * - A restarted node whose new node epoch is not registered yet. Metadata would assign the segment to the old epoch,
+   *   and only a recovery could release it.
+   * - A node that would be failed over immediately. Each recovery would trigger the next.
+   * - A paused process. It keeps its existing segments for a while.
    */
   availableNodes(): number[] {
     const { config, unavailableNodes, metadata, nodeId, own, peers } = this.#parts;
     const { draining, nodes } = metadata();
-    const heard = [...nodes.values()].filter((node) =>
+    const inContact = [...nodes.values()].filter((node) =>
       !unavailableNodes.has(node) && (node.id === nodeId ||
         (peers.isConnectedTo(node.id, node.nodeEpoch) &&
           peers.hadContact(node.id, config.failoverMs) &&
           this.usableMsLeft(node.id) > 0))
     ).map(({ id }) => id);
-    const staying = heard.filter((id) => !draining.has(id));
-    const available = staying.length > 0 ? staying : heard;
+    const staying = inContact.filter((id) => !draining.has(id));
+    const available = staying.length > 0 ? staying : inContact;
     return own.isLeaving && available.length > 1
       ? available.filter((id) => id !== nodeId)
       : available;
   }
 
-  /** Whether the node is connected and was heard recently. It may be draining or stopping. */
+  /** Whether the node is connected and has had recent contact. It may be draining or stopping. */
   isLive(node: number): boolean {
     const { nodeId, peers } = this.#parts;
     return node === nodeId || (peers.isConnected(node) && peers.hadContact(node));
   }
 
-  /** How long the node has been silent, at most since this node started, milliseconds. */
+  /** Returns the time since the last contact with the node, capped at this node's uptime, in milliseconds. */
   silentMs(node: number): number {
     const { clock, nodeId, peers } = this.#parts;
     if (node === nodeId) return 0;
@@ -92,27 +95,27 @@ export class Liveness {
   }
 
   /**
-   * How long the node has been silent, or this one could not connect to it, milliseconds. In the second case it gets no
-   * records, though its messages arrive.
+   * Returns how long the node has been unresponsive or unreachable, in milliseconds. An unreachable node can still
+   * send to this node, but receives no records.
    */
   absentMs(node: number): number {
     const { clock, peers } = this.#parts;
     return Math.max(this.silentMs(node), clock.nowMs() - peers.disconnectedSinceMs(node));
   }
 
-  /** Whether the node has been absent for so long that others replace it. */
+  /** Whether the node has been absent for longer than `repairAfterMs`, so that its replicas are replaced. */
   isLost(node: number): boolean {
     return this.absentMs(node) > this.#parts.config.repairAfterMs;
   }
 
   /**
-   * How long until others take over from a node whose messages still arrive, milliseconds. Negative: they should have done so.
-   * (`FailureDetector` decides about silent nodes.)
+   * Returns the time until the failover of a node that is still in contact, in milliseconds. It is negative if the
+   * failover is overdue. `FailureDetector` handles unresponsive nodes. There are three cases:
    *
-   * They do if its messages arrive, but this node, the Raft leader, can't connect to it (a firewall, an expired
-   * certificate). It gets nothing from Raft then, so it has no lease and may not append. The same if only this node can
-   * connect: the other one's answers to Raft don't arrive. So it learns nothing that is decided, and can seal nothing. And the
-   * same if its disk hangs: its messages arrive, but it confirms nothing to Raft, and may not learn what it leads.
+   * - The Raft leader cannot connect to the node (a firewall, an expired certificate). The node receives nothing from
+   *   Raft, so it has no lease and cannot append.
+   * - The node cannot connect to the Raft leader. Its replies are lost, so it learns of no commits and cannot seal.
+   * - The node's disk is stalled. It acknowledges no Raft entries, and may not learn which segments it leads.
    */
   usableMsLeft(node: number): number {
     const { clock, nodeId, peers, raft } = this.#parts;
@@ -123,25 +126,25 @@ export class Liveness {
     return Math.min(failoverAtMs - clock.nowMs(), UNREACHABLE_MS - raft.stalledMs(node));
   }
 
-  /** Whether the node has taken no new segments for so long that others replace it, though it still sends messages. */
+  /** Whether the node has announced unavailability for so long that its replicas are replaced, although it is live. */
   isLongUnavailable(node: number): boolean {
     const { clock, config } = this.#parts;
     return clock.nowMs() - this.#failoverAtMs(node) > config.repairAfterMs;
   }
 
   /**
-   * Whether enough nodes for a majority of this many replicas are live, but too few of them have free disk space. (A
-   * node that stops counts as full, since it is gone soon.)
+   * Whether enough nodes are live for a majority of `replicas`, but too few of them have free disk space. A stopping
+   * node counts as full, because it will be down soon.
    */
   isClusterDiskFull(replicas: number): boolean {
     const { clock, unavailableNodes, metadata, nodeId, own } = this.#parts;
     if (!own.isDiskFull && unavailableNodes.isEmpty) return false;
-    const heard = [...metadata().nodes.keys()].filter((id) => this.isLive(id));
-    const withRoom = heard.filter((id) =>
+    const inContact = [...metadata().nodes.keys()].filter((id) => this.isLive(id));
+    const withSpace = inContact.filter((id) =>
       id === nodeId ? !own.isDiskFull : this.#failoverAtMs(id) > clock.nowMs()
     );
     const needed = majorityOf(replicas);
-    return heard.length >= needed && withRoom.length < needed;
+    return inContact.length >= needed && withSpace.length < needed;
   }
 
   #failoverAtMs(node: number): number {

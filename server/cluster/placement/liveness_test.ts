@@ -8,8 +8,8 @@ import { Liveness, Placer, RaftLeadership, UNREACHABLE_MS } from "./mod.ts";
 const CONFIG = { failoverMs: 1000, repairAfterMs: 60_000 };
 
 /**
- * Node 1 of `size` nodes. `heardMs` says when the others were heard, and `goneMs` since when they take no new
- * segments.
+ * Node 1 of `size` nodes. `heardMs` has the time of the last contact with each peer, and `goneMs` the time since which
+ * it has been unavailable.
  */
 class Group {
   readonly clock = new SimClock();
@@ -19,13 +19,13 @@ class Group {
   readonly disconnectedMs: Map<number, number> = new Map();
   readonly calledMs: Map<number, number> = new Map();
   readonly stalledMs: Map<number, number> = new Map();
-  /** With which node epoch a node runs, if not with the registered one. */
+  /** The node epoch of each node that is not running in its registered epoch. */
   readonly nodeEpochs: Map<number, string> = new Map();
   readonly own = { isLeaving: false, isDiskFull: false };
   readonly liveness: Liveness;
   readonly placer: Placer;
 
-  /** @param heardWithinMs How long a silent node still counts as heard. */
+  /** @param heardWithinMs Maximum age of a contact that counts as recent. */
   constructor(size: number, { heardWithinMs = 1000 } = {}) {
     for (let id = 1; id <= size; id++) {
       this.apply(registration(id));
@@ -68,7 +68,7 @@ class Group {
   }
 }
 
-Deno.test("Liveness counts a silent node as lost only after a while", async () => {
+Deno.test("Liveness counts an unresponsive node as lost only after a delay", async () => {
   const { clock, heardMs, liveness } = new Group(3);
   await clock.runFor(900);
   heardMs.set(2, clock.nowMs());
@@ -80,7 +80,7 @@ Deno.test("Liveness counts a silent node as lost only after a while", async () =
   assert.deepEqual([1, 2, 3].filter((id) => liveness.isLost(id)), [2, 3]);
 });
 
-Deno.test("Liveness.availableNodes() leaves out a node that stands still, though it counts as heard", async () => {
+Deno.test("Liveness.availableNodes() excludes a paused node that is still live", async () => {
   const { clock, heardMs, liveness } = new Group(3, { heardWithinMs: 2 * CONFIG.failoverMs });
   await clock.runFor(CONFIG.failoverMs - 1);
   heardMs.set(2, clock.nowMs());
@@ -90,7 +90,7 @@ Deno.test("Liveness.availableNodes() leaves out a node that stands still, though
   assert.ok(liveness.isLive(3));
 });
 
-Deno.test("Liveness lets others take over from a node that can connect, but can't be reached", async () => {
+Deno.test("Liveness fails over a node that has only outbound connectivity", async () => {
   const { clock, disconnectedMs, heardMs, liveness } = new Group(3);
   await clock.runFor(5000);
   heardMs.set(2, clock.nowMs());
@@ -106,7 +106,7 @@ Deno.test("Liveness lets others take over from a node that can connect, but can'
   assert.equal(liveness.isLost(2), false);
 });
 
-Deno.test("Liveness lets others take over from a node that can be reached, but can't connect", async () => {
+Deno.test("Liveness fails over a node that has only inbound connectivity", async () => {
   const { calledMs, clock, heardMs, liveness } = new Group(3);
   calledMs.set(2, -Infinity);
   await clock.runFor(UNREACHABLE_MS - 100);
@@ -120,7 +120,7 @@ Deno.test("Liveness lets others take over from a node that can be reached, but c
   assert.equal(liveness.usableMsLeft(2), UNREACHABLE_MS);
 });
 
-Deno.test("Liveness lets others take over from a node that answers, but confirms nothing to Raft", () => {
+Deno.test("Liveness fails over a responsive node that acknowledges no Raft entries", () => {
   const { liveness, stalledMs } = new Group(3);
   stalledMs.set(2, UNREACHABLE_MS - 100);
   assert.equal(liveness.usableMsLeft(2), 100);
@@ -128,7 +128,7 @@ Deno.test("Liveness lets others take over from a node that answers, but confirms
   assert.deepEqual(liveness.availableNodes(), [1, 3]);
 });
 
-Deno.test("Liveness.isClusterDiskFull() is true only if enough nodes are live and no majority has room", () => {
+Deno.test("Liveness.isClusterDiskFull() is true only if a majority is live but lacks free space", () => {
   const { goneMs, heardMs, liveness, own } = new Group(3);
   goneMs.set(2, 0);
   assert.equal(liveness.isClusterDiskFull(3), false);
@@ -139,7 +139,7 @@ Deno.test("Liveness.isClusterDiskFull() is true only if enough nodes are live an
   assert.equal(liveness.isClusterDiskFull(3), false, "too few are live to know");
 });
 
-Deno.test("Placer gives the next segment to the next available node, not to one that stops", () => {
+Deno.test("Placer assigns the next segment to the next available node, skipping a stopping one", () => {
   const { goneMs, placer, state } = new Group(4);
   const [first] = placer.placeFirst({ name: "t", partitions: 1, replicationFactor: 3 });
   assert.equal(first!.leader, 1);
@@ -152,7 +152,7 @@ Deno.test("Placer gives the next segment to the next available node, not to one 
   assert.deepEqual(placer.placeNext(info, 2), { leader: 3, replicas: [3, 4, 1] }, "it stops, too");
 });
 
-Deno.test("Placer gives a recovered partition to another node, though its leader is available", () => {
+Deno.test("Placer assigns a recovered partition to another node, even if its leader is available", () => {
   const { placer, state } = new Group(3);
   const partition = { leader: 2, replicas: [1, 2, 3] };
   state.apply(creation([1, 2, 3], { topic: "wide", partitions: [partition, partition] }), []);
@@ -167,7 +167,7 @@ Deno.test("Placer gives a recovered partition to another node, though its leader
   assert.equal(alone.placer.placeMany()(alone.state.partitions.get("t")!).leader, 1);
 });
 
-Deno.test("RaftLeadership steps down for a node that refuses this one, but not too often", async () => {
+Deno.test("RaftLeadership steps down when a peer rejects this node, at a limited rate", async () => {
   const clock = new SimClock();
   const heirs: number[] = [];
   const raft = {
@@ -188,7 +188,7 @@ Deno.test("RaftLeadership steps down for a node that refuses this one, but not t
   assert.deepEqual(heirs, [2, 2]);
 });
 
-Deno.test("Liveness.availableNodes() returns this node and those that are connected, were heard recently and stay", () => {
+Deno.test("Liveness.availableNodes() returns this node and the live peers that are not leaving", () => {
   const { goneMs, heardMs, liveness, own, state } = new Group(3);
   assert.deepEqual(liveness.availableNodes(), [1, 2, 3]);
   goneMs.set(3, 0);

@@ -1,9 +1,11 @@
 /**
- * Which nodes lead, hold and vote. `topology.ts` says where a segment belongs, by zones, machines and the free space that
- * `volumes.ts` collects. `liveness.ts` says which nodes can be counted on. `leader_balance.ts` chooses the leader and
- * `placement.ts` the replica set of a new segment. `leader_balancer.ts` says when a node leads too much and gives some of
- * it away, and `leader_moves.ts` what. `voters.ts` chooses Raft's voters, and `raft_leadership.ts` hands over its lead.
- * Uses metadata and what `rpc/` knows of the other nodes.
+ * Chooses leaders, replica sets and Raft voters. Uses `server/metadata` and the connection state in `server/rpc`.
+ *
+ * - `topology.ts` ranks nodes by zone, host and free space. `volumes.ts` collects the free space.
+ * - `liveness.ts` determines which nodes are available. `failure_detector.ts` decides when a node is failed over.
+ * - `leader_balance.ts` chooses the leader of a new segment, and `placement.ts` its replica set.
+ * - `leader_balancer.ts` decides when to rebalance leadership, and `leader_moves.ts` which partitions move.
+ * - `voters.ts` chooses the Raft voters. `raft_leadership.ts` transfers Raft leadership.
  *
  * @module
  */

@@ -21,27 +21,27 @@ import type { Volumes } from "./volumes.ts";
 
 /** The nodes to choose from. */
 export interface Candidates {
-  /** Nodes that may get new segments, this one included. */
+  /** Nodes that accept new segments, including this one. */
   available: readonly number[];
-  /** All nodes of the cluster that aren't drained. */
+  /** All nodes of the cluster that are not draining. */
   all: readonly number[];
-  /** Drained nodes that were heard recently. */
+  /** Draining nodes that are live. */
   leaving?: readonly number[];
-  /** How many replicas the partition wants. */
+  /** The partition's target number of replicas. */
   replicationFactor: number;
-  /** See `PartitionInfo.assigned`. Those that are available come before all others. */
+  /** See `PartitionInfo.assigned`. Available nodes in this list are preferred over all others. */
   assigned?: readonly number[] | undefined;
-  /** Default: the nodes share no zone or machine, and have equal volumes. */
+  /** Default: the nodes share no zone or host, and have equal volumes. */
   topology?: Topology;
 }
 
 /**
- * The replica set of a segment: its leader, then the available nodes that `Topology` chooses. Three live nodes are worth
- * more than three zones.
+ * Returns the replica set of a segment: the leader, then the available nodes that `Topology` chooses. Availability
+ * takes priority over zone diversity.
  *
- * Nodes that are down fill the set up, since a majority of the wanted number, not of fewer, must confirm each entry.
- * They catch up when they return. If the available nodes are no majority, nothing could be committed: then drained nodes
- * are used a little longer.
+ * Nodes that are down complete the set, because the write quorum must be a majority of the full replication factor.
+ * They catch up when they return. If the available nodes cannot form that majority, draining nodes are used first, so
+ * that appends can still commit.
  */
 export function placeReplicas(
   leader: number,
@@ -62,7 +62,7 @@ export function placeReplicas(
     const added = left.length <= count
       ? left
       : topology.choose(key, { staying: chosen, candidates: left, count });
-    // One order for equal sets, so that metadata can share their arrays: by id, beginning after the leader.
+    // Use a canonical order (by id, starting after the leader), so that metadata can share the arrays of equal sets.
     chosen.push(...added.sort((a, b) => Number(a < leader) - Number(b < leader) || a - b));
   };
   addFrom(availableOthers);
@@ -71,10 +71,10 @@ export function placeReplicas(
   return chosen;
 }
 
-/** The nodes at one moment. */
+/** A snapshot of the candidate nodes. */
 type Nodes = Required<Pick<Candidates, "all" | "available" | "leaving" | "topology">>;
 
-/** What a placer reads. */
+/** Dependencies of {@link Placer}. */
 export interface PlacerParts {
   metadata: () => MetadataState;
   liveness: Pick<Liveness, "isLive" | "availableNodes">;
@@ -89,15 +89,15 @@ export class Placer {
     this.#parts = parts;
   }
 
-  /** The zones, machines and volumes of the nodes now. Get it once for many segments. */
+  /** Returns a snapshot of the nodes' zones, hosts and volumes. Reuse it when placing many segments. */
   topology(): Topology {
     const { metadata, volumes } = this.#parts;
     return new Topology(metadata().nodes.values(), (id) => volumes.of(id));
   }
 
   /**
-   * Chooses the nodes for the first segments of new partitions. `name`: that of their topic. `topic`: the topic, if it
-   * exists.
+   * Chooses the nodes for the first segments of new partitions. `name` is the topic name. `topic` is set if the topic
+   * already exists.
    */
   placeFirst(
     { assigned: all, name, partitions, replicationFactor, topic }: {
@@ -121,10 +121,7 @@ export class Placer {
     });
   }
 
-  /**
-   * Chooses the nodes for the segment after the partition's open one. `leader` is to lead it, if that node is still
-   * available.
-   */
+  /** Chooses the nodes for the partition's next segment. `leader` is the preferred leader, used if it is available. */
   placeNext(partition: PartitionInfo, leader: number | null = null): Placement {
     const nodes = this.#nodes();
     const isWanted = leader !== null && nodes.available.includes(leader);
@@ -133,9 +130,9 @@ export class Placer {
   }
 
   /**
-   * Does the same for partitions that are recovered, many of them at one moment: it looks at the nodes only once. ⛔ Another
-   * node leads next, if there is one. The present leader may be alive, but its disk doesn't answer: it would give the
-   * partition up again, and get it back, without end.
+   * Returns a function that places the next segments of many recovering partitions, from one snapshot of the nodes.
+   * ⛔ It chooses a different leader if possible. The current leader may be live with a stalled disk, and would
+   * otherwise lose and regain the partition indefinitely.
    */
   placeMany(): (partition: PartitionInfo) => Placement {
     const nodes = this.#nodes();
@@ -149,7 +146,7 @@ export class Placer {
     };
   }
 
-  /** `available`: the nodes to choose from. */
+  /** Chooses the partition's next leader from `available`. */
   #nextLeader(
     partition: PartitionInfo,
     { available, topology }: Pick<Nodes, "available" | "topology">,
@@ -157,9 +154,9 @@ export class Placer {
     const { leads, queues } = this.#parts.metadata();
     const { assigned, topic: { partitions } } = partition;
     const { leader: current } = openSegmentOf(partition);
-    // A client's assignment counts more than free space.
+    // An explicit assignment takes priority over free space.
     const leaders = assigned === undefined ? topology.leadersAmong(available) : available;
-    // Such a leader knows more than what is in the log: the members of groups, or who has taken which message.
+    // Keep a leader that has state outside the log: group members, or the leases of queue messages.
     const knowsMore = isInternal(partition.name) || queues.of(partition.topic.name).size > 0;
     if (knowsMore && leaders.includes(current)) return current;
     return assigned?.find((id) => leaders.includes(id)) ??
@@ -180,7 +177,7 @@ export class Placer {
   }
 }
 
-/** The hash includes the segment's number. So a topic with one partition spreads over all nodes, too. */
+/** Places the next segment. The hash includes the segment number, so even one partition spreads over all nodes. */
 function placeAfter(
   partition: PartitionInfo,
   { leader, nodes }: { leader: number; nodes: Nodes },

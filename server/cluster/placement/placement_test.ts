@@ -9,7 +9,7 @@ import { openSegmentOf } from "../../metadata/mod.ts";
 import { Placer, placeReplicas } from "./placement.ts";
 import { Topology } from "./topology.ts";
 
-/** Nodes 1, 2, … in these zones, all available. `low`: those with little free space. */
+/** Available nodes 1, 2, … in these zones. `low` lists the nodes that are low on space. */
 function cluster(zones: string, low: readonly number[] = []) {
   const state = stateAfter([...zones].map((zone, i) => ({ ...registration(i + 1), zone })));
   const placer = new Placer({
@@ -20,7 +20,7 @@ function cluster(zones: string, low: readonly number[] = []) {
   return { state, placer };
 }
 
-/** Checks that each set has three zones. Returns the replicas of the fullest node, divided by those of the emptiest. */
+/** Asserts that each set spans three zones. Returns the ratio of the largest to the smallest replica count. */
 function imbalanceOf(zones: string, sets: readonly { replicas: readonly number[] }[]): number {
   const counts = [...zones].map(() => 0);
   for (const { replicas } of sets) {
@@ -30,7 +30,7 @@ function imbalanceOf(zones: string, sets: readonly { replicas: readonly number[]
   return Math.max(...counts) / Math.min(...counts);
 }
 
-Deno.test("placeReplicas() takes the leader first, and as many nodes as are wanted and exist", () => {
+Deno.test("placeReplicas() puts the leader first, and adds nodes up to the replication factor", () => {
   const all = [1, 2, 3, 4];
   const place = (leader: number, replicationFactor: number) =>
     placeReplicas(leader, { available: all, all, replicationFactor });
@@ -39,7 +39,7 @@ Deno.test("placeReplicas() takes the leader first, and as many nodes as are want
   assert.deepEqual(place(3, 9), [3, 4, 1, 2]);
 });
 
-Deno.test("placeReplicas() prefers available nodes, and fills the set up with nodes that are down", () => {
+Deno.test("placeReplicas() prefers available nodes, and completes the set with nodes that are down", () => {
   const all = [1, 2, 3, 4];
   assert.deepEqual(placeReplicas(1, { available: [1, 3, 4], all, replicationFactor: 3 }), [
     1,
@@ -50,11 +50,11 @@ Deno.test("placeReplicas() prefers available nodes, and fills the set up with no
   assert.match(filled.join(), /^1,4,[23]$/);
 });
 
-Deno.test("placeReplicas() uses drained nodes if the other available ones are no majority", () => {
+Deno.test("placeReplicas() uses draining nodes if the available ones are not a majority", () => {
   const candidates = { available: [1], all: [1, 3], leaving: [2], replicationFactor: 3 };
   assert.deepEqual(placeReplicas(1, candidates), [1, 2, 3]);
   assert.deepEqual(placeReplicas(1, { ...candidates, available: [1, 3] }), [1, 3]);
-  // No node that stays is available, so a drained one leads.
+  // Only draining nodes are available, so one of them leads.
   const last = { available: [1, 2], all: [3], leaving: [1, 2], replicationFactor: 3 };
   assert.deepEqual(placeReplicas(1, last), [1, 2, 3]);
 });
@@ -95,7 +95,7 @@ Deno.test("Placer spreads the segments of a single partition evenly", () => {
   assert.ok(imbalance <= 1.2, `${imbalance}`);
 });
 
-Deno.test("Placer gives a node that is low on space no replica and no leadership", () => {
+Deno.test("Placer assigns no replica or leadership to a node that is low on space", () => {
   const { placer, state } = cluster("aabbcc", [1]);
   const first = placer.placeFirst({ name: "t", partitions: 60, replicationFactor: 3 });
   const old = { leader: 1, replicas: [1, 3, 5] };

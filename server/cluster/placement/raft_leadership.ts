@@ -1,5 +1,5 @@
 /**
- * Hands over the lead of Raft from this node to another one.
+ * Transfers Raft leadership from this node to another voter.
  *
  * @module
  */
@@ -9,10 +9,10 @@ import type { Clock } from "../../../world/mod.ts";
 import { TRANSFER_TIMEOUT_MS } from "../../common/mod.ts";
 import { nextLeader } from "./leader_balance.ts";
 
-/** How often a node steps down at most because another one refuses it, milliseconds. */
+/** Minimum interval between step-downs caused by a peer's rejection, in milliseconds. */
 const STEP_DOWN_EVERY_MS = 30_000;
 
-/** What it is made from. */
+/** Dependencies of {@link RaftLeadership}. */
 export interface RaftLeadershipParts {
   nodeId: number;
   raft: Pick<RaftNode, "status" | "transferLeadership">;
@@ -20,7 +20,7 @@ export interface RaftLeadershipParts {
   clock: Pick<Clock, "nowMs">;
 }
 
-/** One per node. */
+/** Transfers Raft leadership on request, and limits the rate of step-downs. */
 export class RaftLeadership {
   readonly #parts: RaftLeadershipParts;
   #nextStepMs = -Infinity;
@@ -29,7 +29,7 @@ export class RaftLeadership {
     this.#parts = parts;
   }
 
-  /** If this node leads Raft, transfers the lead to another available voter, if there is one. */
+  /** Transfers leadership to another available voter. Does nothing if there is none or this node is not the leader. */
   async transfer(): Promise<void> {
     const { availableNodes, nodeId, raft } = this.#parts;
     const { config, role } = raft.status;
@@ -40,10 +40,10 @@ export class RaftLeadership {
   }
 
   /**
-   * Steps down because another node refuses this one. That node was down, and knows this node's id with another disk.
-   * (⛔ It is right to refuse: by its old configuration, this node's vote belongs to another disk.) While this node
-   * leads Raft, the other one learns of no newer configuration. But don't step down often: the other one may refuse
-   * all nodes until an operator removes it.
+   * Steps down because a peer rejects this node. The peer was down, and still associates this node's id with another
+   * data directory. ⛔ The rejection is correct, because in the peer's configuration the vote belongs to that directory.
+   * The peer cannot receive a newer configuration while this node is the leader. Step-downs are rate-limited, because
+   * the peer may reject every node until an operator removes it.
    */
   async stepDownIfRejected(): Promise<void> {
     const { clock, raft } = this.#parts;

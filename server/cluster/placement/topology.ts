@@ -1,46 +1,46 @@
 /**
- * Says on which nodes a segment belongs. Placement, repair, `check` and the alerts all ask here. Pure.
+ * Ranks nodes as locations for a segment's replicas. Placement, repair, `check` and the alerts all use it. Pure.
  *
- * A node is a better place for a replica than another node if, in this order:
+ * The rules, in order of priority, prefer a node that:
  *
- * 1. its machine has fewer of the other replicas,
- * 2. its zone has fewer of the other replicas,
- * 3. it isn't low on space, and the other node is,
- * 4. it ranks higher in a rendezvous hash of segment and node, weighted by the size of its volume.
+ * 1. shares its host with fewer of the other replicas,
+ * 2. shares its zone with fewer of the other replicas,
+ * 3. is not low on space,
+ * 4. ranks higher in a rendezvous hash of segment and node, weighted by volume size.
  *
- * Only 1 to 3 make a replica set misplaced. The hash spreads the load, however the nodes are numbered.
+ * Only rules 1 to 3 can make a replica set misplaced. The hash spreads the load regardless of the node ids.
  *
  * @module
  */
 
 import { wrapU32 } from "../../../world/mod.ts";
 
-/** A node is low on space if less than this share of its volume is free. */
+/** A node is low on space if less than this fraction of its volume is free. */
 export const FREE_SHARE_MIN = 0.1;
 
 /** The file system of a node's data directory. */
 export interface Volume {
   readonly sizeBytes: number;
-  /** Includes the unused space inside the store's files. */
+  /** Free space, including the unused space inside the log store's files. */
   readonly freeBytes: number;
 }
 
 /** Where a node runs. */
 export interface NodeLocation {
   readonly id: number;
-  /** Default: the node's machine is a zone of its own. */
+  /** Default: the node's host is its own zone. */
   readonly zone?: string | undefined;
-  /** Nodes in different zones never share a machine, whatever its name. Default: the node has a machine of its own. */
+  /** The host name. Equal names in different zones are different hosts. Default: the node has its own host. */
   readonly machine?: string | undefined;
 }
 
-/** The segment that nodes are chosen for. It is the key of the hash. */
+/** Identifies the segment being placed. It is the key of the rendezvous hash. */
 export interface SegmentKey {
   readonly partition: string;
   readonly segment: number;
 }
 
-/** Why a replica set is misplaced: replicas share a zone or a machine needlessly, or one is on a nearly full node. */
+/** Why a replica set is misplaced: replicas share a zone or host unnecessarily, or one is on a nearly full node. */
 export type Misplacement = "zone" | "machine" | "space";
 
 /** A node's failure domains, as numbers, and its volume. */
@@ -52,16 +52,16 @@ interface Site {
   readonly volume: Volume | undefined;
 }
 
-/** The costs of rules 1 to 3. Each outweighs any sum of the later ones over a replica set. */
+/** Cost weights of rules 1 to 3. Each outweighs any sum of the lower weights over a replica set. */
 const COST = { machine: 2 ** 20, zone: 2 ** 8, space: 1 } as const;
 
-/** The nodes of a cluster at one moment: their zones, machines and volumes. It knows nothing about liveness. */
+/** A snapshot of the nodes' zones, hosts and volumes. It does not include liveness. */
 export class Topology {
   readonly #sites: Map<number, Site> = new Map();
   /** The weight of a node whose volume is unknown: the mean of the known sizes. */
   readonly #defaultWeight: number;
 
-  /** `volumeOf`: `undefined` if the node hasn't reported its volume. Such a node isn't low on space. */
+  /** `volumeOf` returns `undefined` for a node that has not reported its volume. Such a node is not low on space. */
   constructor(
     nodes: Iterable<NodeLocation>,
     volumeOf: (node: number) => Volume | undefined = () => undefined,
@@ -71,7 +71,7 @@ export class Topology {
       numbers.get(name) ?? numbers.set(name, numbers.size).size - 1;
     let sumBytes = 0, known = 0;
     for (const { id, machine: name, zone } of nodes) {
-      // No zone has a slash in its name.
+      // Zone names cannot contain a slash, so these keys do not collide with them.
       const machine = numberOf(name === undefined ? `/${id}` : `${zone ?? ""}//${name}`);
       const hasZone = zone !== undefined;
       const volume = volumeOf(id);
@@ -87,7 +87,7 @@ export class Topology {
     return this.#sites.get(node)?.volume;
   }
 
-  /** The free share of the node's volume, at most 1, after it has taken `moreBytes`. An unknown volume counts as empty. */
+  /** Returns the free fraction of the node's volume after adding `moreBytes`. An unknown volume counts as empty. */
   freeShareOf(node: number, moreBytes = 0): number {
     const volume = this.volumeOf(node);
     return volume === undefined ? 1 : (volume.freeBytes - moreBytes) / volume.sizeBytes;
@@ -98,19 +98,19 @@ export class Topology {
     return this.freeShareOf(node) < FREE_SHARE_MIN;
   }
 
-  /** A number that is the same for the nodes of one zone. */
+  /** Returns a numeric id of the node's zone. */
   zoneOf(node: number): number {
     return this.#siteOf(node).zone;
   }
 
-  /** A number that is the same for the nodes of one machine. */
+  /** Returns a numeric id of the node's host. */
   machineOf(node: number): number {
     return this.#siteOf(node).machine;
   }
 
   /**
-   * The nodes that may lead: those with at least `freeShareMin` free. If these are fewer than half, all may lead. Otherwise
-   * a node that is added to a nearly full cluster would get all clients.
+   * Returns the nodes eligible to lead: those with at least `freeShareMin` free. If fewer than half qualify, all are
+   * eligible. Otherwise a node added to a nearly full cluster would receive all client traffic.
    */
   leadersAmong(nodes: readonly number[], freeShareMin: number = FREE_SHARE_MIN): readonly number[] {
     const withSpace = nodes.filter((id) => this.freeShareOf(id) >= freeShareMin);
@@ -118,8 +118,8 @@ export class Topology {
   }
 
   /**
-   * The best `count` of the `candidates` to add to the replicas that stay, best first. Each choice takes the earlier
-   * ones into account. Returns fewer if there are too few candidates.
+   * Chooses the best `count` candidates to add to the remaining replicas, best first. Each choice takes the earlier
+   * ones into account. Returns fewer nodes if there are too few candidates.
    */
   choose(
     key: SegmentKey,
@@ -148,7 +148,7 @@ export class Topology {
     return replicas.slice(staying.length);
   }
 
-  /** All `candidates` as places for one more replica, best first. The later ones are for retries. */
+  /** Ranks all candidates for one additional replica, best first. Retries use the lower-ranked ones. */
   targets(
     key: SegmentKey,
     { candidates, staying }: { staying: readonly number[]; candidates: readonly number[] },
@@ -161,8 +161,8 @@ export class Topology {
   }
 
   /**
-   * The replica to drop from a set that has one too many: the worst by rules 1 to 3, then the one on the fullest volume,
-   * then the last by the hash. ⛔ Z1. Dropping it lowers the number of zones only if each replica is in another zone.
+   * Returns the replica to drop from an over-replicated set: the worst by rules 1 to 3, then the one on the fullest
+   * volume, then the last by hash. ⛔ Z1. The drop reduces the number of zones only if no two replicas share a zone.
    */
   surplus(key: SegmentKey, replicas: readonly number[]): number | undefined {
     const hash = hashOf(key);
@@ -173,15 +173,15 @@ export class Topology {
     )[0];
   }
 
-  /** Whether the replicas share zones and machines no more than before if the one on `from` moves to `to`. */
+  /** Whether moving the replica on `from` to `to` preserves the spread across zones and hosts. */
   keepsSpread(replicas: readonly number[], { from, to }: { from: number; to: number }): boolean {
     const others = replicas.filter((id) => id !== from);
     return this.#crowdingOf(to, others) <= this.#crowdingOf(from, others);
   }
 
   /**
-   * Why the set would be better if one replica moved to one of the `candidates`; `null`: no move improves it. The
-   * result doesn't depend on the segment, so callers can cache it by replica set.
+   * Returns why moving one replica to a candidate would improve the set, or `null` if no move would. The result does
+   * not depend on the segment, so callers can cache it by replica set.
    */
   misplacement(replicas: readonly number[], candidates: readonly number[]): Misplacement | null {
     let found: Misplacement | null = null;
@@ -200,7 +200,7 @@ export class Topology {
     return found;
   }
 
-  /** The move that improves the set most by rules 1 to 3; `null` if it isn't misplaced. */
+  /** Returns the move that improves the set most by rules 1 to 3, or `null` if the set is not misplaced. */
   bestMove(
     key: SegmentKey,
     { candidates, replicas }: { replicas: readonly number[]; candidates: readonly number[] },
@@ -231,7 +231,7 @@ export class Topology {
     return this.#crowdingOf(node, replicas) + (this.isLowOnSpace(node) ? COST.space : 0);
   }
 
-  /** The same by rules 1 and 2. */
+  /** The cost of a replica on the node by rules 1 and 2 only. */
   #crowdingOf(node: number, replicas: readonly number[]): number {
     const { machine, zone } = this.#siteOf(node);
     let cost = 0;
@@ -249,20 +249,20 @@ export class Topology {
     return others.filter((id) => this.#siteOf(id).zone === zone).length;
   }
 
-  /** Lower is better. It is exponentially distributed, so a node is the lowest in proportion to its weight. */
+  /** Rendezvous score; lower is better. It is exponentially distributed, so a node wins in proportion to its weight. */
   #rankOf(node: number, hash: number): number {
     const uniform = (mixed(hash ^ mixed(node)) + 0.5) / 2 ** 32;
     return -Math.log(uniform) / (this.volumeOf(node)?.sizeBytes ?? this.#defaultWeight);
   }
 
-  /** A removed node may still be in a replica set. It shares nothing with the others. */
+  /** A removed node may still be in a replica set. It is treated as having its own zone and host. */
   #siteOf(node: number): Site {
     return this.#sites.get(node) ??
       { zone: -1 - node, machine: -1 - node, hasZone: false, volume: undefined };
   }
 }
 
-/** A 32-bit hash of the key: FNV-1a of the name, mixed with the number. */
+/** Returns a 32-bit hash: FNV-1a of the partition name, mixed with the segment number. */
 function hashOf({ partition, segment }: SegmentKey): number {
   let hash = 0x811c9dc5;
   for (let i = 0; i < partition.length; i++) {

@@ -4,7 +4,7 @@ import { type NodeLocation, Topology } from "./topology.ts";
 
 const KEY = { partition: "t", segment: 1 };
 
-/** Nodes 1, 2, … `a1` is a node in zone a on machine 1. `free`: percent by node; the others are empty. */
+/** Nodes 1, 2, … where `a1` means zone a, host 1. `free` is the free percentage by node, 100 by default. */
 function topologyOf(places: string, free: Record<number, number> = {}): Topology {
   return new Topology(
     places.split(" ").map(([zone, machine], i) => ({
@@ -36,7 +36,7 @@ const clusters = fc.array(
   }));
 });
 
-/** The naive measure of a set: pairs on one machine, pairs in one zone, nodes that are low on space. */
+/** Reference cost of a set: pairs on one host, pairs in one zone, and nodes that are low on space. */
 function faultsOf(set: readonly (NodeLocation & { freeBytes: number })[]): number {
   const pairs = set.flatMap((a, i) =>
     set.slice(0, i).filter((b) => a.zone === b.zone).map((b) => [a, b])
@@ -53,7 +53,7 @@ function subsetsOf<T>(all: readonly T[], size: number): T[][] {
   );
 }
 
-Deno.test("Topology agrees with a search of all replica sets on which ones are the best", () => {
+Deno.test("Topology finds the same best replica sets as an exhaustive search", () => {
   fc.assert(
     fc.property(clusters, ({ ids, nodes, replicas, topology }) => {
       const faults = (set: readonly number[]) => faultsOf(set.map((id) => nodes[id - 1]!));
@@ -73,7 +73,7 @@ Deno.test("Topology agrees with a search of all replica sets on which ones are t
   );
 });
 
-Deno.test("Topology.surplus() never names the only replica of a zone while another zone has two", () => {
+Deno.test("Topology.surplus() never returns the only replica of a zone while another zone has two", () => {
   assert.notEqual(topologyOf("a1 a2 b1 c1", { 4: 1 }).surplus(KEY, [1, 2, 3, 4]), 4);
   assert.equal(topologyOf("a1 a2 b1 c1", { 2: 40, 4: 1 }).surplus(KEY, [1, 2, 3, 4]), 2);
   fc.assert(fc.property(clusters, ({ replicas, topology }) => {
@@ -82,7 +82,7 @@ Deno.test("Topology.surplus() never names the only replica of a zone while anoth
   }));
 });
 
-Deno.test("Topology.misplacement() names the reason, and reports nothing that no move can fix", () => {
+Deno.test("Topology.misplacement() returns a reason only if a move can fix it", () => {
   const reason = (places: string, free = {}) =>
     topologyOf(places, free).misplacement([1, 2, 3], [1, 2, 3, 4]);
   assert.equal(reason("a1 a2 b1 c1"), "zone");
@@ -109,7 +109,7 @@ Deno.test("Topology.choose() gives each node replicas in proportion to the size 
   assert.deepEqual(counts.map((count) => Math.round(count / 250) / 4), [1, 2, 5]);
 });
 
-Deno.test("Topology.leadersAmong() leaves out nodes that are low on space, unless most are", () => {
+Deno.test("Topology.leadersAmong() excludes nodes that are low on space, unless most are", () => {
   assert.deepEqual(topologyOf("a1 b1 c1", { 2: 9 }).leadersAmong([1, 2, 3]), [1, 3]);
   assert.deepEqual(topologyOf("a1 b1 c1", { 1: 9, 2: 9 }).leadersAmong([1, 2, 3]), [1, 2, 3]);
 });

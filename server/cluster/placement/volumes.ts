@@ -1,8 +1,8 @@
 /**
- * The size and free space of each node's volume. A node sends its own to all peers at each regular check.
+ * The size and free space of each node's volume. Each node sends its own values to all peers at each periodic check.
  *
- * The numbers are not in metadata: they change all the time, and a full disk must not have to write them. So nodes may
- * disagree for one check. That costs a worse choice, never safety.
+ * The values are not stored in metadata, because they change constantly and a full disk could not write them. Nodes may
+ * therefore disagree for one interval. That can cause a suboptimal placement, but does not affect safety.
  *
  * @module
  */
@@ -14,20 +14,20 @@ import { FREE_SHARE_MIN, type Volume } from "./topology.ts";
 
 const VOLUME_RPC = defineService("volumes", { report: oneWay<Volume>() });
 
-/** What {@link Volumes} needs. */
+/** Dependencies of {@link Volumes}. */
 export interface VolumesParts {
   nodeId: number;
   peers: Pick<Peers, "nodeIds" | "send">;
-  /** Measures this node's volume. `null`: the system doesn't tell. */
+  /** Measures this node's volume. Returns `null` if the operating system does not report it. */
   measure: () => Promise<Volume | null>;
   jobs: BackgroundJobs;
   logger: Logger;
 }
 
-/** Owns the latest volume report of each node. `Housekeeping` makes it report, and `Placer` reads it. */
+/** Owns the latest volume report of each node. `Housekeeping` triggers the reports, and `Placer` reads them. */
 export class Volumes {
   readonly endpoints: Endpoints = serve(VOLUME_RPC, {
-    report: (volume, { nodeId }) => this.#note(nodeId, volume),
+    report: (volume, { nodeId }) => this.#record(nodeId, volume),
   });
   readonly #parts: VolumesParts;
   readonly #job: BackgroundJob;
@@ -38,7 +38,7 @@ export class Volumes {
     this.#parts = parts;
     this.#job = parts.jobs.register({
       name: "volume-report",
-      impact: "placement doesn't know how much free space the node has",
+      impact: "replica placement has no current value for the node's free space",
       advice: "Check the node's disk",
       severity: "note",
     });
@@ -49,7 +49,7 @@ export class Volumes {
     return this.#byNode.get(node);
   }
 
-  /** Measures this node's volume and sends it to the peers, unless the last measurement still runs. */
+  /** Measures this node's volume and sends it to the peers, unless a measurement is already in progress. */
   maybeReport(): void {
     if (!this.#job.isRunning) this.#job.run(() => this.#report());
   }
@@ -60,19 +60,19 @@ export class Volumes {
     const others = peers.nodeIds();
     for (const id of this.#byNode.keys()) if (!others.includes(id)) this.#byNode.delete(id);
     if (volume === null || !Number.isSafeInteger(volume.sizeBytes)) return;
-    this.#note(nodeId, volume);
+    this.#record(nodeId, volume);
     for (const id of others) VOLUME_RPC.report.send(peers, id, volume);
     const isLow = volume.freeBytes < FREE_SHARE_MIN * volume.sizeBytes;
     if (isLow && !this.#isLow && others.length > 0) {
-      logger.log("info", "less than a tenth of the volume is free: other nodes are preferred", {
+      logger.log("info", "less than 10% of the volume is free; placement prefers other nodes", {
         ...volume,
       });
     }
     this.#isLow = isLow;
   }
 
-  /** Some network file systems report a size of 0. */
-  #note(node: number, volume: Volume): void {
+  /** Ignores a size of 0, which some network file systems report. */
+  #record(node: number, volume: Volume): void {
     if (volume.sizeBytes > 0) this.#byNode.set(node, volume);
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Chooses the voters of the metadata's Raft group, so that the outage of one zone leaves a majority. Pure.
+ * Chooses the voters of the metadata Raft group so that a majority survives the outage of one zone. Pure.
  *
  * | nodes by zone | voters by zone |
  * | ------------- | -------------- |
@@ -9,7 +9,7 @@
  * | 2, 1, 1 | 1, 1, 1 |
  * | 5, 3 | 4, 3: no choice survives the outage of each zone |
  *
- * With fewer than three zones, the same rule applies to machines.
+ * With fewer than three zones, the same rule applies to hosts.
  *
  * @module
  */
@@ -17,12 +17,12 @@
 import { majorityOf, MAX_VOTERS } from "../../../raft/mod.ts";
 import type { Topology } from "./topology.ts";
 
-/** A majority can survive the outage of each failure domain only if there are at least this many. */
+/** Minimum number of failure domains with which a majority can survive the outage of any one of them. */
 const DOMAINS_MIN = 3;
 
 /**
- * The nodes that should vote. `candidates` are in the order of preference: the Raft leader, the other voters, the
- * learners. The first one is always chosen, and a voter is replaced only if that improves the spread.
+ * Returns the target set of voters. `candidates` are in order of preference: the Raft leader, the other voters, the
+ * learners. The first candidate is always chosen, and a voter is replaced only if that improves the spread.
  */
 export function chooseVoters(topology: Topology, candidates: readonly number[]): number[] {
   const zoneOf = (id: number) => topology.zoneOf(id);
@@ -35,18 +35,18 @@ export function chooseVoters(topology: Topology, candidates: readonly number[]):
     voters.push(...left.splice(costs.indexOf(Math.min(...costs)), 1));
   }
   const domainOf = [zoneOf, machineOf].find((of) => new Set(voters.map(of)).size >= DOMAINS_MIN);
-  // ⛔ Z2. More voters are worse if one zone has half of them.
+  // ⛔ Z2. Use fewer voters if one zone would otherwise contain half of them.
   while (domainOf !== undefined && !survivesOutage(voters, domainOf)) voters.pop();
   return voters;
 }
 
-/** Whether a majority is left without any one of the domains. */
+/** Whether a majority remains after the loss of any one failure domain. */
 function survivesOutage(voters: readonly number[], domainOf: (id: number) => number): boolean {
   const largest = Math.max(...voters.map((id) => countBeside(id, voters, domainOf)));
   return voters.length - largest >= majorityOf(voters.length);
 }
 
-/** How many of the `nodes` are in the domain of `node`. */
+/** Counts the `nodes` that are in the failure domain of `node`. */
 function countBeside(
   node: number,
   nodes: readonly number[],

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { Topology } from "./topology.ts";
 import { chooseVoters } from "./voters.ts";
 
-/** The zones, or machines, of the voters among nodes 1, 2, … */
+/** Returns the zones or hosts of the voters chosen among nodes 1, 2, … */
 function votersIn(names: string, key: "zone" | "machine" = "zone"): string {
   const nodes = [...names].map((name, i) => ({ id: i + 1, zone: "z", [key]: name }));
   const voters = chooseVoters(new Topology(nodes), nodes.map(({ id }) => id));
@@ -21,7 +21,7 @@ Deno.test("chooseVoters() leaves a majority outside each zone, with as many vote
   }
 });
 
-Deno.test("chooseVoters() keeps the voters that it has chosen, whichever of them leads", () => {
+Deno.test("chooseVoters() keeps its choice regardless of which voter is the leader", () => {
   const place = fc.record({
     zone: fc.constantFrom(..."abcd", undefined),
     machine: fc.constantFrom(..."123"),

@@ -1,5 +1,6 @@
 /**
- * The job that erases deleted messages from a node's data files. spec/ERASURE.md has the deadlines that follow from it.
+ * The background job that erases deleted messages from a node's data files. Its interval determines the erasure
+ * deadlines (docs/internals/storage.md).
  *
  * @module
  */
@@ -9,14 +10,14 @@ import type { Clock } from "../../../world/mod.ts";
 import type { BackgroundJobs } from "../../common/mod.ts";
 
 /**
- * The pause between two passes, in intervals of the background checks: by default a minute. A busy node reuses most freed
- * space within it, and so erases less.
+ * Number of periodic checks between erasure passes: one minute by default. A busy node reuses most freed space within
+ * that time, which leaves less to erase.
  */
 const CHECKS_PER_PASS = 6;
-/** The delay of the first pass, milliseconds. It is short, so that frequent restarts can't prevent erasure. */
+/** Delay before the first pass, in milliseconds. It is short, so that frequent restarts cannot prevent erasure. */
 const FIRST_DELAY_MS = 1000;
 
-/** What erasure needs. */
+/** Dependencies of {@link startErasure}. */
 export interface ErasureParts {
   readonly store: Pick<LogStore, "erase">;
   readonly jobs: BackgroundJobs;
@@ -25,13 +26,13 @@ export interface ErasureParts {
   readonly checkIntervalMs: number;
 }
 
-/** Starts the job, and returns the function that stops it. It needs no other node, so it also runs without a majority. */
+/** Starts the job, and returns a function that stops it. The job is local, so it also runs without a quorum. */
 export function startErasure(parts: ErasureParts): () => void {
   const { clock, jobs, store } = parts, intervalMs = CHECKS_PER_PASS * parts.checkIntervalMs;
   const job = jobs.register({
     name: "erasure",
-    impact: "deleted messages stay in the data files",
-    advice: "Make room on the disk, or replace it if it is failing",
+    impact: "deleted messages remain in the data files",
+    advice: "Free disk space, or replace the disk if it is failing",
   });
   const erase = () => store.erase(() => job.progressed());
   const first = clock.after(Math.min(FIRST_DELAY_MS, intervalMs), async () => {

@@ -1,7 +1,6 @@
 /**
- * The regular work of a node for the segments that it leads and holds: it rolls over segments on the wrong nodes, and
- * some of them if it leads too many. It deletes replicas that other nodes hold now, replaces corrupt ones, and has
- * unused cursors, groups and transactional ids forgotten.
+ * Periodic maintenance on each node. It rolls over misplaced open segments, rebalances leadership, deletes obsolete
+ * replicas, and repairs corrupt ones. It also expires unused committed offsets, groups and transactional ids.
  *
  * @module
  */
@@ -13,10 +12,10 @@ import type { LeaderBalancer, Liveness, Placer, Volumes } from "../placement/mod
 import type { AppendMeter, Segments } from "../../replication/mod.ts";
 import { targetReplicas } from "./repair_plan.ts";
 
-/** Maximum number of open segments that one check seals only for a better zone, machine or volume. */
+/** Maximum number of open segments that one check seals only to improve their zones, hosts or volumes. */
 export const RESPREAD_PER_CHECK = 250;
 
-/** What housekeeping is made from. */
+/** Dependencies of {@link Housekeeping}. */
 export interface HousekeepingParts {
   metadata: Pick<Metadata, "refresh" | "state">;
   segments: Pick<Segments, "check" | "replicas">;
@@ -33,7 +32,7 @@ export interface HousekeepingParts {
   everyMs: number;
 }
 
-/** One per node. */
+/** Owns the timer of the node's periodic check, and runs the maintenance jobs on it. */
 export class Housekeeping {
   readonly #parts: HousekeepingParts;
   readonly #checkJob: BackgroundJob;
@@ -48,18 +47,18 @@ export class Housekeeping {
     this.#parts = parts;
     this.#checkJob = parts.jobs.register({
       name: "segment-check",
-      impact: "retention, sealing by age and leader balancing have stopped",
+      impact: "retention, time-based rollover and leader balancing have stopped",
       advice: "Restart the node, and report this as a bug",
     });
     this.#cleanupJob = parts.jobs.register({
       name: "replica-cleanup",
-      impact: "deleted and moved segments stay on the disk",
+      impact: "deleted and moved segments remain on disk",
       advice: "Check the node's disk",
     });
     this.#expiryJob = parts.jobs.register({
       name: "offset-expiry",
-      impact: "unused committed offsets, groups and transactional ids don't expire",
-      advice: "Check that consumer groups work: their coordinator can't read or write its log",
+      impact: "unused committed offsets, groups and transactional ids do not expire",
+      advice: "Check the consumer groups: their coordinator cannot read or write its log",
       severity: "note",
     });
   }
@@ -84,8 +83,8 @@ export class Housekeeping {
   }
 
   /**
-   * Seals segments that are due, and those whose next segment would be on better nodes. Other work has its turn meanwhile.
-   * If this is called again before it is done, it checks all segments once more.
+   * Seals segments that are due for rollover or whose successor would be better placed. Yields to the event loop. A
+   * call during a check causes one more complete check.
    */
   async checkSegments(): Promise<void> {
     this.#mustCheckAgain = true;
@@ -104,11 +103,11 @@ export class Housekeeping {
   async #checkAll(): Promise<void> {
     const { balancer, clock, logger, metadata, segments } = this.#parts;
     const moves = balancer.plan();
-    // Thousands of partitions have one of a few replica sets.
+    // Cache the results by replica set, because thousands of partitions share a few sets.
     const known = new OncePerTurn(clock, () => new Map<string, boolean>());
     const canRespread = new OncePerTurn(clock, () => this.#respreadTest());
     const lacksReplicas = (partition: PartitionInfo, replicas: readonly number[]) => {
-      // While nodes are drained, it depends on the partition, too.
+      // While nodes are draining, the result also depends on the partition.
       if (metadata.state.draining.size > 0) return this.isMisplaced(partition, replicas);
       const key = `${partition.topic.replicationFactor} ${replicas}`;
       const isMisplaced = known.value.get(key) ?? this.isMisplaced(partition, replicas);
@@ -130,19 +129,19 @@ export class Housekeeping {
     if (respread > 0) {
       logger.log(
         "info",
-        "sealing open segments: other zones, machines or volumes suit them better",
+        "sealing open segments to improve their placement across zones, hosts and volumes",
         {
           segments: respread,
         },
       );
     }
     if (partitions === 0) return;
-    logger.log("info", "this node led more than its share: others lead some of it now", {
+    logger.log("info", "transferred partition leadership to reduce leader imbalance", {
       partitions,
     });
   }
 
-  /** Returns a test for the open segments of one turn: whether the next segment would be better by `Topology`. */
+  /** Returns a predicate, valid for one event loop turn, for whether `Topology` would place the next segment better. */
   #respreadTest(): (partition: PartitionInfo, replicas: readonly number[]) => boolean {
     const { liveness, placer } = this.#parts;
     const topology = placer.topology(), available = liveness.availableNodes();
@@ -151,12 +150,12 @@ export class Housekeeping {
       if (partition.assigned !== undefined) return false;
       const hasBetter = known.get(replicas) ?? topology.misplacement(replicas, available) !== null;
       known.set(replicas, hasBetter);
-      // ⛔ Z3. A leader that is low on space may have to stay. Its segments would be sealed at each check, without end.
+      // ⛔ Z3. A leader that is low on space may have to stay. Without this test, every check would seal its segments.
       return hasBetter && topology.isBetter(placer.placeNext(partition).replicas, replicas);
     };
   }
 
-  /** Whether the open segment lacks replicas that the next one would have: `replicas` are too few, lost or draining. */
+  /** Whether a rollover would improve the replica set, because it has the wrong size, or lost or draining nodes. */
   isMisplaced(partition: PartitionInfo, replicas: readonly number[]): boolean {
     const { liveness, metadata: { state }, placer } = this.#parts;
     if (replicas.length < targetReplicas(state, partition, liveness)) return true;
@@ -169,12 +168,12 @@ export class Housekeeping {
       replicas.some((id) => liveness.isLost(id) || liveness.isLongUnavailable(id));
   }
 
-  /** Deletes replicas that other nodes hold now, by fresh metadata. */
+  /** Refreshes metadata, then deletes the local replicas that are no longer assigned to this node. */
   async #collectGarbage(): Promise<void> {
     if (this.#isCollecting) return;
     const { metadata, segments } = this.#parts;
     this.#isCollecting = true;
-    // Without a majority this isn't due. `check` reports that as a problem of its own.
+    // Skip the cleanup without a quorum. `check` reports a lost quorum separately.
     const isFresh = await metadata.refresh().then(() => true, () => false);
     if (isFresh) await this.#cleanupJob.run(() => segments.replicas.collectGarbage());
     this.#isCollecting = false;

@@ -8,7 +8,7 @@ import { Topology } from "../placement/mod.ts";
 import type { PlacementAdvice } from "../../replication/leader/segments.ts";
 import { Housekeeping, type HousekeepingParts, RESPREAD_PER_CHECK } from "./housekeeping.ts";
 
-/** Nodes 1 to 4, and a partition that wants three replicas. The next segment would be on `next`. */
+/** Nodes 1 to 4, and a partition with replication factor 3. The next segment would be on `next`. */
 function housekeeping(change: {
   draining?: number[];
   lost?: number[];
@@ -45,13 +45,13 @@ Deno.test("Housekeeping.isMisplaced() finds segments that could be on better nod
   assert.equal(housekeeping({ lost: [3, 4] })([1, 2, 3]), false, "no other node is free");
 });
 
-Deno.test("Housekeeping.isMisplaced() moves a segment off drained nodes only if others can take it", () => {
+Deno.test("Housekeeping.isMisplaced() moves a segment off draining nodes only if others are available", () => {
   const draining = [3];
   assert.equal(housekeeping({ draining, next: [1, 2, 4] })([1, 2, 3]), true);
   assert.equal(housekeeping({ draining, next: [1, 2, 3] })([1, 2, 3]), false);
 });
 
-/** How many of 1,000 open segments on nodes 1 to 3 one check seals. Node 1 is low on space, and shares zone a with node 4. */
+/** Counts the seals in one check of 1,000 segments on nodes 1 to 3. Node 1 is low on space, and in node 4's zone. */
 async function sealedByCheck(next: number[], more: Partial<PartitionInfo> = {}): Promise<number> {
   const clock = new SimClock();
   const nodes = new Map([..."abca"].map((zone, i) => [i + 1, { id: i + 1, zone }]));
@@ -88,11 +88,11 @@ Deno.test("Housekeeping.checkSegments() seals a limited number of misplaced segm
   assert.equal(await sealedByCheck([4, 2, 3], { assigned: [1, 2, 3] }), 0);
 });
 
-Deno.test("Housekeeping.checkSegments() seals no segment whose successor would be as misplaced", async () => {
+Deno.test("Housekeeping.checkSegments() seals no segment whose successor would be equally misplaced", async () => {
   assert.equal(await sealedByCheck([1, 2, 3]), 0);
 });
 
-Deno.test("Housekeeping.checkSegments() checks again if it is called meanwhile, but not twice at a time", async () => {
+Deno.test("Housekeeping.checkSegments() queues another check instead of running two concurrently", async () => {
   const clock = new SimClock();
   let begun = 0;
   let running = 0;

@@ -1,9 +1,12 @@
 /**
- * Keeps sealed segments on enough healthy disks, moves them to better ones, and removes nodes. `repair_plan.ts` says what a
- * segment needs, and `repair_list.ts` which segments to check. `move_plan.ts` says which segments move, and
- * `rebalancer.ts` when. On the Raft leader's node `repair.ts` starts the steps within the limits of `node_slots.ts`, and
- * `step_runner.ts` carries them out. `scrub.ts` finds corrupt frames, `erasure.ts` removes deleted messages from the disk,
- * and `housekeeping.ts` does the regular work of each node. Uses metadata, raft, replication and placement.
+ * Maintains the replication factor of sealed segments, rebalances them, and removes drained nodes. Uses `raft/`,
+ * `server/metadata`, `server/replication` and `cluster/placement`.
+ *
+ * - `repair_list.ts` tracks which segments to check, and `repair_plan.ts` decides the next step for each.
+ * - `move_plan.ts` decides which segments to move, and `rebalancer.ts` when.
+ * - On the Raft leader, `repair.ts` schedules steps within the limits of `node_slots.ts`. `step_runner.ts` runs them.
+ * - On each node, `scrub.ts` detects corruption, `erasure.ts` erases deleted messages, and `housekeeping.ts` runs the
+ *   periodic maintenance.
  *
  * @module
  */

@@ -1,18 +1,18 @@
 /**
- * Decides which sealed segments move to other nodes. Pure, and incremental: the caller passes the segments one by one.
+ * Decides which sealed segments move to other nodes. Pure and incremental: the caller passes one segment at a time.
  *
  * A segment moves, in this order of priority:
  *
- * 1. to the nodes that its partition is assigned to, or else to more zones and machines (`Topology.bestMove`);
+ * 1. to its partition's assigned nodes, or otherwise to more zones and hosts (`Topology.bestMove`);
  * 2. away from a node that is low on space;
  * 3. from a fuller node to an emptier one.
  *
- * A plan has moves by rules 1 and 2 together, and those by rule 2 begin first: a full disk stops appends.
+ * A plan can contain moves for both rule 1 and rule 2. Those for rule 2 start first, because a full disk stops appends.
  *
- * A node's _load_ is the bytes of its sealed replicas, by metadata, divided by the size of its volume. The volume's free
- * space would be a bad measure: it follows a move a minute late, and nodes may share a volume.
+ * A node's _load_ is the size of its sealed replicas in metadata, divided by the size of its volume. Free space would
+ * be a poor measure, because it lags a move by a minute and nodes may share a volume.
  *
- * ⛔ V4. No move lowers the number of zones or machines.
+ * ⛔ V4. No move reduces the number of zones or hosts.
  *
  * @module
  */
@@ -26,71 +26,71 @@ import {
 } from "../../metadata/mod.ts";
 import { FREE_SHARE_MIN, type Topology } from "../placement/mod.ts";
 
-/** Moves for space begin when two loads differ by this share of the larger one, and end at the second share. */
+/** Differences between two loads at which balancing starts and stops, as fractions of the larger load. */
 const IMBALANCE = { begin: 0.1, end: 0.04 } as const;
-/** A move for space leaves this share of the target's volume free. The margin keeps segments from moving back. */
+/** Minimum free fraction of the target's volume after a move for space. The margin keeps segments from moving back. */
 const TARGET_FREE_SHARE_MIN = 2 * FREE_SHARE_MIN;
-/** A node with a smaller free share takes no move at all, not even for a third zone. Appends need that space. */
+/** Free fraction below which a node accepts no move, even for zone diversity. The space is reserved for appends. */
 export const FREE_SHARE_FLOOR: number = FREE_SHARE_MIN / 2;
-/** What a replica costs besides its payload, bytes: the smallest extent. So tiny segments are balanced by their number. */
+/** Overhead per replica, in bytes: the smallest extent. As a result, very small segments are balanced by count. */
 const REPLICA_OVERHEAD_BYTES = 64 * 1024;
-/** Moves of one plan by rule 1, and by the other rules. The next plan begins with current loads. */
+/** Maximum number of moves per plan for rule 1, and again for the other rules. The next plan uses updated loads. */
 export const PLANNED_MOVES_MAX = 256;
 
 /** A replica that should be on another node. */
 export interface PlannedMove {
   readonly partition: string;
   readonly segment: number;
-  /** The node that gives up its replica. */
+  /** The node whose replica is dropped. */
   readonly from: number;
   readonly to: number;
-  /** The segment's `replicaChanges` when this was planned. */
+  /** The segment's `replicaChanges` at planning time. */
   readonly replicaChanges: number;
 }
 
-/** What a plan is made from. */
+/** The inputs of a {@link MovePlan}. */
 export interface MovePlanParts {
   topology: Topology;
-  /** Live nodes that aren't drained. Only segments with all replicas on these move. */
+  /** Live nodes that are not draining. A segment moves only if all its replicas are on these nodes. */
   sources: readonly number[];
-  /** Those of them that take segments. */
+  /** The sources that accept segments. */
   targets: readonly number[];
-  /** Whether the last plan had moves for space. Then they go on until the loads are nearly equal. */
+  /** Whether the previous plan had moves for space. If so, balancing continues until the loads are nearly equal. */
   isBalancing: boolean;
-  /** A smaller difference between two nodes begins no moves, bytes. */
+  /** Minimum difference between two nodes at which balancing starts, in bytes. */
   imbalanceBytesMin: number;
 }
 
 type NodePair = Pick<PlannedMove, "from" | "to">;
 
-/** One plan. Pass all sealed segments to {@link count}. Then pass them to {@link balance}. */
+/** Builds one plan in two passes over all sealed segments: first {@link count}, then {@link balance}. */
 export class MovePlan {
-  /** The moves by rule 1. */
+  /** The moves for rule 1. */
   readonly #forPlacement: PlannedMove[] = [];
-  /** The moves by rules 2 and 3. */
+  /** The moves for rules 2 and 3. */
   readonly #forSpace: PlannedMove[] = [];
-  /** Sealed segments that were counted. */
+  /** Number of sealed segments counted. */
   segments = 0;
-  /** Those of them that need a move by rule 1, also beyond {@link PLANNED_MOVES_MAX}. */
+  /** Number of segments that need a move for rule 1, including those beyond {@link PLANNED_MOVES_MAX}. */
   misplaced = 0;
   readonly #parts: MovePlanParts;
   /** The targets above {@link FREE_SHARE_FLOOR}. */
-  readonly #roomy: readonly number[];
-  /** By source: the bytes that it holds after the planned moves. */
+  readonly #targetsWithSpace: readonly number[];
+  /** Bytes on each source after the planned moves. */
   readonly #heldBytes: Map<number, number>;
-  /** By source: how the planned moves change that. */
+  /** Net bytes that the planned moves add to each source. */
   readonly #gainedBytes: Map<number, number> = new Map();
-  /** By source: the size of its volume. 1 for all if any size is unknown. */
+  /** Volume size of each source. All sizes are 1 if any is unknown. */
   readonly #sizes: Map<number, number>;
-  /** By replica set. Metadata shares equal ones. */
+  /** Cache of whether a replica set could be spread better. Metadata shares the arrays of equal sets. */
   readonly #isCrowded: Map<readonly number[], boolean> = new Map();
-  /** By replica set: the moves for space that it allows, best first. Valid until the next planned move. */
+  /** Cache of the moves for space that a replica set allows, best first. Each planned move clears it. */
   readonly #pairs: Map<readonly number[], NodePair[]> = new Map();
 
   constructor(parts: MovePlanParts) {
     this.#parts = parts;
     const { sources, targets, topology } = parts;
-    this.#roomy = targets.filter((id) => topology.freeShareOf(id) >= FREE_SHARE_FLOOR);
+    this.#targetsWithSpace = targets.filter((id) => topology.freeShareOf(id) >= FREE_SHARE_FLOOR);
     this.#heldBytes = new Map(sources.map((id) => [id, 0]));
     const areKnown = sources.every((id) => topology.volumeOf(id) !== undefined);
     this.#sizes = new Map(
@@ -98,19 +98,19 @@ export class MovePlan {
     );
   }
 
-  /** In the order in which they should begin. No two have the same segment. */
+  /** The planned moves in start order, at most one per segment. */
   get moves(): PlannedMove[] {
     const subjects = new Set(this.#forSpace.map(segmentSubject));
     const others = this.#forPlacement.filter((move) => !subjects.has(segmentSubject(move)));
     return [...this.#forSpace, ...others];
   }
 
-  /** Whether {@link balance} has planned as many moves as it may. */
+  /** Whether {@link balance} has reached the limit of moves. */
   get isFull(): boolean {
     return this.#forSpace.length >= PLANNED_MOVES_MAX;
   }
 
-  /** The difference between the largest and the smallest load, as a share of the largest: from 0 to 1. */
+  /** The difference between the largest and the smallest load, as a fraction of the largest. */
   get imbalance(): number {
     const loads = this.#parts.sources.map((id) => this.#loadOf(id));
     const largest = Math.max(0, ...loads);
@@ -123,7 +123,7 @@ export class MovePlan {
     return sources.some((from) => targets.some((to) => this.#isWorthMoving({ from, to })));
   }
 
-  /** Adds the segment to the loads, and plans its move by rule 1. `mayMove`: false if it is to be left alone. */
+  /** Adds the segment to the loads. Plans its move for rule 1 unless `mayMove` is false. */
   count(partition: PartitionInfo, segment: SegmentInfo, mayMove: boolean): void {
     this.segments++;
     for (const id of segment.replicas) {
@@ -139,18 +139,18 @@ export class MovePlan {
     if (this.#forPlacement.length >= PLANNED_MOVES_MAX || !mayMove) return;
     const pair = assignedMove ?? this.#parts.topology.bestMove(
       { partition: partition.name, segment: segment.number },
-      { replicas: segment.replicas, candidates: this.#roomy },
+      { replicas: segment.replicas, candidates: this.#targetsWithSpace },
     );
     if (pair !== null) this.#forPlacement.push(moveOf({ partition, segment }, pair));
   }
 
-  /** Plans the segment's move by rule 2. Rule 3 applies only if the plan has no move by rule 1. */
+  /** Plans the segment's move for rule 2 or 3. Rule 3 applies only if the plan has no move for rule 1. */
   balance(partition: PartitionInfo, segment: SegmentInfo): void {
     if (partition.assigned !== undefined || !this.#isMovable(partition, segment)) return;
     const bytes = weightOf(segment);
     const pair = this.#pairsOf(segment.replicas).find(({ from, to }) =>
       this.#freeShareOf(to, bytes) >= TARGET_FREE_SHARE_MIN &&
-      // The source stays the fuller one, so each move lowers the imbalance, and none is undone.
+      // The source remains the fuller node, so each move reduces the imbalance and none is reversed.
       (this.#isLowOnSpace(from) || this.#loadOf(to, bytes) <= this.#loadOf(from, -bytes))
     );
     if (pair === undefined) return;
@@ -162,7 +162,7 @@ export class MovePlan {
     this.#pairs.clear();
   }
 
-  /** Other segments are released, or repair comes first. */
+  /** Whether the segment is fully replicated on the sources. Otherwise it is offloaded or needs repair first. */
   #isMovable({ topic }: PartitionInfo, { replicas }: SegmentInfo): boolean {
     return replicas.length === topic.replicationFactor &&
       replicas.every((id) => this.#heldBytes.has(id));
@@ -171,7 +171,7 @@ export class MovePlan {
   #hasBetterSpread(replicas: readonly number[]): boolean {
     let isCrowded = this.#isCrowded.get(replicas);
     if (isCrowded === undefined) {
-      const reason = this.#parts.topology.misplacement(replicas, this.#roomy);
+      const reason = this.#parts.topology.misplacement(replicas, this.#targetsWithSpace);
       this.#isCrowded.set(replicas, isCrowded = reason === "zone" || reason === "machine");
     }
     return isCrowded;
@@ -181,14 +181,14 @@ export class MovePlan {
     for (const from of replicas) {
       if (assigned.includes(from)) continue;
       const to = assigned.find((to) =>
-        this.#roomy.includes(to) && this.#isAllowed(replicas, { from, to })
+        this.#targetsWithSpace.includes(to) && this.#isAllowed(replicas, { from, to })
       );
       if (to !== undefined) return { from, to };
     }
     return null;
   }
 
-  /** From the fullest node to the emptiest first. */
+  /** Returns the allowed moves for space, with the largest difference in load first. */
   #pairsOf(replicas: readonly number[]): NodePair[] {
     let pairs = this.#pairs.get(replicas);
     if (pairs !== undefined) return pairs;
@@ -223,7 +223,7 @@ export class MovePlan {
     return this.#freeShareOf(node) < FREE_SHARE_MIN;
   }
 
-  /** After the planned moves. An unknown volume counts as empty. */
+  /** Returns the free fraction after the planned moves. An unknown volume counts as empty. */
   #freeShareOf(node: number, moreBytes = 0): number {
     const volume = this.#parts.topology.volumeOf(node);
     if (volume === undefined) return 1;
@@ -244,9 +244,9 @@ function weightOf(segment: SegmentInfo): number {
 }
 
 /**
- * All sealed segments: the newest one of each partition, then the one before it, and so on. Retention deletes the newest
- * ones last, and this order spreads the moves over all partitions. Metadata may change between two items: then a segment
- * may be missed. `undefined` stands for a partition without further segments, so that each item takes constant time.
+ * Iterates over all sealed segments, round-robin across partitions and newest first. Retention deletes the newest
+ * segments last, and this order spreads the moves across partitions. A segment may be missed if metadata changes during
+ * the iteration. An exhausted partition yields `undefined`, so that each item takes constant time.
  */
 export function* newestFirst(
   state: Pick<MetadataState, "partitions">,

@@ -32,7 +32,7 @@ const heldBy = (state: MetadataState, node: number) =>
   sealedOf(state).filter(({ replicas }) => replicas.includes(node)).length;
 const holdings = (state: MetadataState) => [...state.nodes.keys()].map((id) => heldBy(state, id));
 
-/** Plans and applies moves until none is left. Returns their number. No move may lower the number of zones. */
+/** Applies plans until no move is left, and returns the number of moves. Asserts that none reduces the zone count. */
 function rebalance(state: MetadataState, volumeOf?: (node: number) => Volume): number {
   const nodes = [...state.nodes.keys()], partition = state.partitions.get("t")!;
   for (let moves = 0, isBalancing = false;;) {
@@ -55,7 +55,7 @@ function rebalance(state: MetadataState, volumeOf?: (node: number) => Volume): n
   }
 }
 
-Deno.test("MovePlan fills added nodes, and moves each replica once at most", () => {
+Deno.test("MovePlan fills added nodes, and moves each replica at most once", () => {
   for (const zones of ["aaaaaa", "abcabc"]) {
     const state = stateWith(zones, Array(200).fill([1, 2, 3]));
     const moves = rebalance(state);
@@ -65,11 +65,11 @@ Deno.test("MovePlan fills added nodes, and moves each replica once at most", () 
   }
 });
 
-Deno.test("MovePlan leaves nodes alone that differ by less than a tenth", () => {
+Deno.test("MovePlan ignores load differences below 10%", () => {
   assert.equal(rebalance(stateWith("aa", [...Array(100).fill([1]), ...Array(91).fill([2])])), 0);
 });
 
-Deno.test("MovePlan never lowers the number of zones, reaches the most, and ends", () => {
+Deno.test("MovePlan never reduces the number of zones, reaches the maximum, and terminates", () => {
   const sets = fc.array(fc.shuffledSubarray([1, 2, 3, 4, 5, 6], { minLength: 3, maxLength: 3 }), {
     minLength: 1,
     maxLength: 40,
@@ -91,7 +91,7 @@ Deno.test("MovePlan doesn't empty the only node of a zone, however full it is", 
   assert.deepEqual(holdings(state), [30, 30, 10, 10, 10]);
 });
 
-Deno.test("MovePlan weighs nodes by their volumes, and relieves one that is low on space", () => {
+Deno.test("MovePlan weights nodes by volume size, and relieves one that is low on space", () => {
   const state = stateWith("aa", Array(90).fill([1]));
   const volumes = (otherBytes: number) => (node: number) => {
     const sizeBytes = node * 100 * GB, usedBytes = heldBy(state, node) * GB;

@@ -1,5 +1,5 @@
 /**
- * Plans moves of sealed segments in the background (`move_plan.ts`), and hands them to repair when their nodes are idle.
+ * Plans moves of sealed segments in the background (`move_plan.ts`), and passes them to repair when nodes are idle.
  *
  * @module
  */
@@ -23,75 +23,75 @@ import type { NodeSlots } from "./node_slots.ts";
 import { type RepairView, sourceFor } from "./repair_plan.ts";
 import type { CopyStep } from "./repair_step.ts";
 
-/** Moves of sealed segments between nodes. Only the Raft leader moves them; other nodes report what they did as one. */
+/** Rebalancing statistics. Only the Raft leader moves segments; other nodes report totals from their time as leader. */
 export interface RebalanceReport {
-  /** Moves under way. */
+  /** Number of moves in progress. */
   running: number;
-  /** Moves of the present plan that wait for their nodes. Further plans may follow. */
+  /** Number of moves in the current plan that have not started. Further plans may follow. */
   planned: number;
-  /** Moves since the start. */
+  /** Number of moves completed since startup. */
   moved: number;
-  /** Bytes that were copied for moves since the start. */
+  /** Bytes copied for moves since startup. */
   movedBytes: number;
-  /** Sealed segments that must move to other zones, machines or assigned nodes, at the last plan. */
+  /** Number of sealed segments that the last plan found on the wrong zones, hosts or assigned nodes. */
   misplacedSegments: number;
-  /** How much emptier the emptiest node was than the fullest one at the last plan, from 0 to 1. */
+  /** `MovePlan.imbalance` of the last plan, from 0 to 1. */
   imbalance: number;
 }
 
 /** Default of `RebalanceBounds.imbalanceBytesMin`. A nearly empty cluster moves nothing. */
 const IMBALANCE_BYTES_MIN = 4 * 1024 * 1024;
-/** The pause after a plan without moves grows by this for each segment, milliseconds: 100 s for a million. */
-const PAUSE_MS_PER_SEGMENT = 0.1;
-/** A segment whose move has failed is left alone for this many pauses, so that others are tried. */
-const PAUSES_AFTER_FAILURE = 6;
+/** Additional delay per segment after an empty plan, in milliseconds: 100 s for a million segments. */
+const DELAY_MS_PER_SEGMENT = 0.1;
+/** Initial backoff of a segment after a failed move, in planning intervals. Other segments are tried meanwhile. */
+const BACKOFF_INTERVALS = 6;
 /**
- * That backoff doubles with each further failure, at most this often: to an hour, by default. A plan tries one failing
- * segment for each target. With a fixed backoff, seven corrupt segments would take turns, and block all others forever.
+ * Maximum number of times that backoff doubles. By default it reaches one hour. A plan tries one failing segment per
+ * target, so with a fixed backoff, seven corrupt segments would alternate and starve all others.
  */
 const DOUBLINGS_MAX = 6;
-/** Maximum number of such segments. */
+/** Maximum number of segments whose failures are tracked. */
 const FAILURES_MAX = 1000;
 
-/** What a rebalancer is made from. */
+/** Dependencies of {@link Rebalancer}. */
 export interface RebalancerParts {
   random: Random;
   metadata: Pick<Metadata, "state">;
   view: () => RepairView;
   /** See `Liveness.availableNodes`. */
   availableNodes: () => readonly number[];
-  /** The rate of moves to a node. 0: it takes none. */
+  /** Returns the rate limit for moves to a node. 0 disables them. */
   moveBytesPerSecond: (node: number) => number;
   /** Called when a plan has moves. */
   onPlanned: () => void;
   jobs: BackgroundJobs;
   clock: Clock;
   logger: Logger;
-  /** The pause after a plan without moves, milliseconds. */
+  /** Planning interval: the delay after an empty plan, in milliseconds. */
   everyMs: number;
   bounds: RebalanceBounds & { afterMs: number };
 }
 
-/** Plans and starts the moves of sealed segments. `Repair` calls it while this node leads Raft. */
+/** Plans and starts the moves of sealed segments. `Repair` calls it while this node is the Raft leader. */
 export class Rebalancer {
-  /** Its subjects are the nodes that take segments. */
+  /** The background job. It tracks failures per target node. */
   readonly job: BackgroundJob;
   readonly #parts: RebalancerParts;
-  /** Planned moves that haven't begun. */
+  /** Planned moves that have not started. */
   #queue: PlannedMove[] = [];
   #running = 0;
-  /** By segment. `untilMs`: until then it isn't moved. */
+  /** Failed moves, by segment. The segment is not moved before `untilMs`. */
   readonly #failures = new BoundedMap<string, { to: number; untilMs: number; attempts: number }>(
     FAILURES_MAX,
   );
-  /** Identifies the plan that is being made; `null`: none is. */
+  /** Identifies the planning run in progress. `null` if there is none. */
   #planning: object | null = null;
   #nextPlanMs = 0;
-  /** The live nodes and their node epochs, and since when these are the same. */
+  /** Fingerprint of the live nodes and their node epochs, and the time of its last change. */
   #nodes = { text: "", sinceMs: 0 };
   /** Whether the last plan had moves for space. */
   #isBalancing = false;
-  /** Moves since the log said that they begin; `null`: it hasn't. */
+  /** Number of moves since the start of rebalancing was logged. `null` while no rebalancing is in progress. */
   #movesSinceLogged: number | null = null;
   #found = { misplacedSegments: 0, imbalance: 0 };
 
@@ -99,8 +99,8 @@ export class Rebalancer {
     this.#parts = parts;
     this.job = parts.jobs.register({
       name: "rebalance",
-      impact: "sealed segments don't move to other zones or to emptier nodes",
-      advice: "It is retried. Usually the target's disk is full, or a replica is damaged",
+      impact: "sealed segments are not rebalanced across zones and nodes",
+      advice: "Moves are retried automatically. Check for a full target disk or a corrupt replica",
       severity: "note",
     });
   }
@@ -109,7 +109,7 @@ export class Rebalancer {
     return { running: this.#running, planned: this.#queue.length, ...this.#found };
   }
 
-  /** Forgets everything. Call it when this node stops, or doesn't lead Raft. */
+  /** Discards all state. Call it when this node stops or is not the Raft leader. */
   reset(): void {
     this.#queue = [];
     this.#failures.clear();
@@ -120,7 +120,7 @@ export class Rebalancer {
     this.job.reset();
   }
 
-  /** Begins a new plan if one is due. Call it regularly. */
+  /** Starts a new plan if one is due. Call it periodically. */
   check(): void {
     const { clock, metadata: { state: { nodes } } } = this.#parts;
     const nowMs = clock.nowMs();
@@ -129,7 +129,7 @@ export class Rebalancer {
       this.#nodes = { text, sinceMs: nowMs };
       this.#queue = [];
       this.#planning = null;
-      // A restart may have removed the cause.
+      // A restart may have fixed the cause of the failures.
       this.#failures.clear();
     }
     const isIdle = this.#planning === null && this.#queue.length === 0 && this.#running === 0;
@@ -137,16 +137,16 @@ export class Rebalancer {
   }
 
   /**
-   * Takes the moves whose nodes are idle, and occupies their slots. Call {@link ended} for each.
+   * Dequeues the moves whose nodes are idle, and occupies their slots. Call {@link ended} for each move.
    *
-   * @param isRunning Whether repair works on the segment.
+   * @param isRunning Whether a step is already running for the segment.
    */
   take(slots: NodeSlots, isRunning: (move: PlannedMove) => boolean): CopyStep[] {
     const steps: CopyStep[] = [];
     if (this.#queue.length === 0) return steps;
     const view = this.#parts.view();
     this.#queue = this.#queue.filter((move) => {
-      if (slots.taking(move.to) > 0) return true;
+      if (slots.inbound(move.to) > 0) return true;
       const step = isRunning(move) ? null : this.#stepOf(move, { view, slots });
       if (step === null) return false;
       if (!slots.admits(step)) return true;
@@ -158,7 +158,7 @@ export class Rebalancer {
     return steps;
   }
 
-  /** A move has ended. After a failure its target gets nothing more until the next plan. */
+  /** Records the result of a move. After a failure, its target receives no more moves until the next plan. */
   ended(step: CopyStep, { isDone }: { isDone: boolean }): void {
     const { clock, everyMs } = this.#parts;
     const subject = segmentSubject(step), attempts = this.#failures.get(subject)?.attempts ?? 0;
@@ -170,13 +170,13 @@ export class Rebalancer {
     }
     this.#queue = this.#queue.filter(({ to }) => to !== step.node);
     this.#nextPlanMs = clock.nowMs() + everyMs;
-    const minMs = PAUSES_AFTER_FAILURE * everyMs;
+    const minMs = BACKOFF_INTERVALS * everyMs;
     const backoff = new Backoff({ minMs, maxMs: minMs * 2 ** DOUBLINGS_MAX });
     const untilMs = clock.nowMs() + backoff.delayMs(attempts + 1, this.#parts.random);
     this.#failures.set(subject, { to: step.node, untilMs, attempts: attempts + 1 });
   }
 
-  /** `null`: the plan is outdated for this segment. */
+  /** Converts a planned move to a step. Returns `null` if the plan is stale for this segment. */
   #stepOf(
     move: PlannedMove,
     { slots, view }: { view: RepairView; slots: NodeSlots },
@@ -199,11 +199,11 @@ export class Rebalancer {
     return [...nodes.keys()].filter((id) => isLive(id) && !draining.has(id));
   }
 
-  /** Walks all segments once or twice, in turns with other work. */
+  /** Builds a plan in one or two scans of all segments, yielding to the event loop. */
   async #plan(): Promise<void> {
     const { availableNodes, bounds, clock, everyMs, moveBytesPerSecond, view } = this.#parts;
     const planning = this.#planning = {};
-    // If this plan fails or is abandoned, the next one waits, too.
+    // Set this first, so that the next plan is also delayed if this one fails or is abandoned.
     this.#nextPlanMs = clock.nowMs() + everyMs;
     try {
       const sources = this.#sources();
@@ -219,9 +219,9 @@ export class Rebalancer {
       const isAbandoned = () => this.#planning !== planning;
       await this.#walk(isAbandoned, (...found) => plan.count(...found, this.#mayMove(...found)));
       const { imbalance, misplaced } = plan;
-      // A node that has just come or gone may be part of a rolling restart, or the first of several new ones.
-      const isCalm = clock.nowMs() - this.#nodes.sinceMs >= bounds.afterMs;
-      const isForSpace = isCalm && plan.isUneven;
+      // A recent membership change may be part of a rolling restart, or the first of several additions.
+      const isStable = clock.nowMs() - this.#nodes.sinceMs >= bounds.afterMs;
+      const isForSpace = isStable && plan.isUneven;
       if (isForSpace) {
         await this.#walk(() => isAbandoned() || plan.isFull, (...found) => {
           if (this.#mayMove(...found)) plan.balance(...found);
@@ -240,7 +240,7 @@ export class Rebalancer {
     const { clock, everyMs, logger, onPlanned } = this.#parts;
     const nowMs = clock.nowMs();
     this.#queue = moves;
-    // A failure counts while its segment is left alone, or is planned again.
+    // Keep a failure while its segment is in backoff or is planned again.
     const planned = new Set(moves.map(segmentSubject));
     for (const [subject, { untilMs }] of this.#failures) {
       if (untilMs + everyMs <= nowMs && !planned.has(subject)) this.#failures.delete(subject);
@@ -249,16 +249,16 @@ export class Rebalancer {
     this.job.retain((subject) => failing.has(subject));
     if (moves.length > 0) {
       if (this.#movesSinceLogged === null) {
-        logger.log("info", "sealed segments begin to move to other nodes", this.#found);
+        logger.log("info", "started rebalancing sealed segments", this.#found);
       }
       this.#movesSinceLogged ??= 0;
       this.#nextPlanMs = nowMs;
       return onPlanned();
     }
-    this.#nextPlanMs = nowMs + everyMs + segments * PAUSE_MS_PER_SEGMENT;
+    this.#nextPlanMs = nowMs + everyMs + segments * DELAY_MS_PER_SEGMENT;
     if (this.#movesSinceLogged === null) return;
     const fields = { moves: this.#movesSinceLogged, ...this.#found };
-    logger.log("info", "sealed segments have stopped moving", fields);
+    logger.log("info", "finished rebalancing sealed segments", fields);
     this.#movesSinceLogged = null;
   }
 

@@ -1,6 +1,6 @@
 /**
- * Keeps every sealed segment on as many nodes as it should be, moves segments to better nodes, and removes drained
- * nodes. Runs on the Raft leader's node (spec/DESIGN.md §6, "Repair"; §7, "Remove").
+ * Maintains the replication factor of sealed segments, moves segments to better nodes, and removes drained nodes. Runs
+ * on the Raft leader (docs/internals/replication.md).
  *
  * @module
  */
@@ -25,18 +25,18 @@ import type { RepairView } from "./repair_plan.ts";
 import type { CopyStep, RepairStep } from "./repair_step.ts";
 import { CopyPostponedError, type RepairLink, StepRunner } from "./step_runner.ts";
 
-/** How often repair looks for work, milliseconds. */
+/** Interval between repair checks, in milliseconds. */
 const CHECK_MS = 1000;
-/** The pause before repair goes on with a long list of segments, milliseconds. */
-const LIST_PAUSE_MS = 10;
-/** Repair steps of the whole cluster at the same time. Below 128 nodes, the limits of `node_slots.ts` come first. */
+/** Delay before repair continues scanning a long list of segments, in milliseconds. */
+const SCAN_DELAY_MS = 10;
+/** Maximum number of concurrent steps in the cluster. Below 128 nodes, the limits in `node_slots.ts` are lower. */
 const STEPS_MAX = 256;
-/** After a copy from the bucket has failed, other sources come first for so long, milliseconds. */
+/** Time for which other sources are preferred after a copy from the bucket has failed, in milliseconds. */
 const BUCKET_AVOIDED_MS = 60_000;
-/** How long repair waits for a zone whose nodes are all silent, milliseconds. */
+/** Time for which repair waits for a zone whose nodes are all unresponsive, in milliseconds. */
 export const ZONE_WAIT_MS = 3_600_000;
 
-/** What a repair is made from. */
+/** Dependencies of {@link Repair}. */
 export interface RepairParts extends Pick<RepairView, "isLive" | "isLost"> {
   random: Random;
   nodeId: number;
@@ -53,7 +53,7 @@ export interface RepairParts extends Pick<RepairView, "isLive" | "isLost"> {
   logger: Logger;
 }
 
-/** The counters of repair. Moves count, too. */
+/** Repair counters. They include moves. */
 export interface RepairProgress {
   running: number;
   copied: number;
@@ -61,12 +61,12 @@ export interface RepairProgress {
   failed: number;
 }
 
-/** One per node. It acts only on the Raft leader's node. */
+/** Schedules repair steps and moves, and removes drained nodes. It is active only on the Raft leader. */
 export class Repair {
   readonly #parts: RepairParts;
   /**
-   * In the order of priority. ⛔ The way back from the bucket comes last: it may take days, and the replicas of a lost
-   * node must not wait for that.
+   * The repair lists, in order of priority. ⛔ Rehydration from the bucket comes last. It can take days, and must not
+   * delay replacing the replicas of a lost node.
    */
   readonly #lists = [
     new RepairList("lastReplica"),
@@ -76,9 +76,9 @@ export class Repair {
   readonly #rebalancer: Rebalancer;
   readonly #runner: StepRunner;
   readonly #slots = new NodeSlots();
-  /** The segments of the running steps. */
+  /** The segments that have a running step. */
   readonly #running: Set<string> = new Set();
-  /** Its subjects are segments. */
+  /** The background job. It tracks failures per segment. */
   readonly #job: BackgroundJob;
   readonly #removalJob: BackgroundJob;
   #listTimer: Timer | null = null;
@@ -89,7 +89,7 @@ export class Repair {
   readonly metrics: Metrics = [
     defineRowMetrics({ rows: () => [this.progress] }, {
       walrus_repairs_in_progress: gauge(
-        "Replica copies and deletions in progress. The Raft leader runs all of the cluster.",
+        "Replica copies and deletions in progress in the cluster. Reported by the Raft leader.",
         (p) => p.running,
       ),
       walrus_repair_copied_replicas_total: counter("Segment replicas copied.", (p) => p.copied),
@@ -98,7 +98,7 @@ export class Repair {
     }),
     defineRowMetrics({ rows: () => [this.rebalance] }, {
       walrus_rebalance_moves_in_progress: gauge("Segment replicas being moved.", (r) => r.running),
-      walrus_rebalance_moves_pending: gauge("Planned moves not yet begun.", (r) => r.planned),
+      walrus_rebalance_moves_pending: gauge("Planned moves not yet started.", (r) => r.planned),
       walrus_rebalance_moves_total: counter("Replicas moved to another node.", (r) => r.moved),
       walrus_rebalance_moved_bytes_total: counter("Bytes copied for moves.", (r) => r.movedBytes),
       walrus_rebalance_imbalance_ratio: gauge(
@@ -110,16 +110,16 @@ export class Repair {
 
   constructor(parts: RepairParts) {
     this.#parts = parts;
-    // `check` fails already for missing replicas, and for a node that is being removed. These notes add the reason.
+    // `check` already fails for missing replicas and for a draining node. These jobs only add the reason.
     this.#job = parts.jobs.register({
       name: "repair",
-      impact: "replicas are not copied or dropped",
-      advice: "It is retried. Usually a disk is full, or the source is damaged",
+      impact: "missing replicas are not copied, and excess replicas are not deleted",
+      advice: "Repairs are retried automatically. Check for a full disk or a corrupt source replica",
       severity: "note",
     });
     this.#removalJob = parts.jobs.register({
       name: "node-removal",
-      impact: "a drained node can't leave the cluster",
+      impact: "a drained node cannot leave the cluster",
       advice: "Start or remove the nodes that are down",
       severity: "note",
     });
@@ -144,8 +144,8 @@ export class Repair {
   }
 
   /**
-   * Metadata changed; `null`: anything may have. It is also `null` when this node begins or ceases to lead Raft. While
-   * another node leads, changes aren't collected: the list would grow with every partition that ever existed.
+   * Handles a metadata change. `null` means that anything may have changed, including Raft leadership. Followers do
+   * not track changes, because their lists would grow with every partition that ever existed.
    */
   changed(change: Change | null): void {
     const { metadata, raft } = this.#parts;
@@ -202,7 +202,7 @@ export class Repair {
       nodes.values().every((other) => other.zone !== zone || !isLive(other.id));
   }
 
-  /** Fills the free slots: with repairs first, then with moves. */
+  /** Fills the free slots, first with repairs and then with moves. */
   #startSteps(): void {
     if (!this.#isActive) return;
     const { clock, metadata } = this.#parts, slots = this.#slots, view = this.#view();
@@ -212,12 +212,12 @@ export class Repair {
       const limit = STEPS_MAX - this.#running.size;
       const limits = { limit, nowMs: clock.nowMs(), slots, isRunning };
       for (const step of list.steps(metadata.state, view, limits)) this.#repair(step, list);
-      // A change of the nodes makes all lists long. One of them is enough for a turn.
+      // After a membership change all lists are long, so scan only one per event loop turn.
       if (list.hasUnchecked) break;
     }
     for (const step of this.#rebalancer.take(slots, isRunning)) this.#move(step);
     if (!this.#lists.some(({ hasUnchecked }) => hasUnchecked)) return;
-    this.#listTimer ??= clock.after(LIST_PAUSE_MS, () => {
+    this.#listTimer ??= clock.after(SCAN_DELAY_MS, () => {
       this.#listTimer = null;
       this.#startSteps();
     });
@@ -233,7 +233,7 @@ export class Repair {
       return list.failed(step, { nowMs: clock.nowMs(), isSlow, random });
     }
     list.done(step);
-    // Start the next repair at once. Otherwise it would take minutes to remove a node with a thousand small segments.
+    // Start the next repair immediately. Otherwise removing a node with 1,000 small segments would take minutes.
     this.#startSteps();
   }
 
@@ -244,7 +244,7 @@ export class Repair {
     if (isDone) this.#startSteps();
   }
 
-  /** Runs a step that occupies its slots, and releases them. */
+  /** Runs a step whose slots are already occupied, then releases them. */
   async #run(
     step: RepairStep,
     { job, subject }: { job: BackgroundJob; subject: string },
@@ -264,7 +264,7 @@ export class Repair {
     }
   }
 
-  /** A drained node without replicas first loses its vote, then leaves metadata, then Raft's configuration. */
+  /** Removes draining nodes that have no replicas: demotes them, removes them from metadata, and then from Raft. */
   async #removeDrained(): Promise<void> {
     const { metadata } = this.#parts, job = this.#removalJob;
     this.#isRemoving = true;
@@ -272,7 +272,7 @@ export class Repair {
     job.retain((subject) => [...metadata.state.draining].some((id) => subject === `node ${id}`));
     for (const id of metadata.state.draining) {
       if (await this.#holdsAnything(id)) continue;
-      // If one node can't be removed before another one is gone, it must not block that one.
+      // Continue after a failure, because this removal may depend on another node being removed first.
       await job.run(() => this.#removeOne(id), `node ${id}`);
     }
     this.#isRemoving = false;
@@ -281,11 +281,11 @@ export class Repair {
   async #removeUnregistered(): Promise<void> {
     const { logger, metadata, raft } = this.#parts;
     const timeoutMs = REQUEST_TIMEOUT_MS;
-    // A joining node is registered in metadata before Raft knows it. So a member of Raft that isn't registered was
+    // A joining node is registered in metadata before it is added to Raft, so an unregistered Raft member has been
     // removed. That happened at least one check ago, so the node has had time to learn of it.
     //
-    // ⛔ Refresh metadata first. Raft's configuration is the newest one in the log. But a leader that was just
-    // elected may have applied little of the log, and may not know any node yet.
+    // ⛔ Refresh metadata first. Raft uses the newest configuration in the log, but a newly elected leader may have
+    // applied only part of the log, and its metadata may not contain any node yet.
     if (this.#unregisteredMembers().length > 0) await metadata.refresh();
     for (const id of this.#unregisteredMembers()) {
       await raft.removeNode(id, { timeoutMs });
@@ -300,8 +300,8 @@ export class Repair {
   }
 
   /**
-   * ⛔ A node stops as soon as it learns that it was removed. By then no majority may need its vote: of two nodes, the
-   * other one could never commit anything again. It stays as a learner, so that it does learn of its removal.
+   * ⛔ A node stops as soon as it learns of its removal, so it must lose its vote first. Otherwise a two-node cluster
+   * could never commit again. The node remains a learner, so that it does learn of its removal.
    */
   async #demoteToLearner(id: number): Promise<void> {
     const { raft } = this.#parts;
@@ -310,14 +310,14 @@ export class Repair {
     await raft.addLearner(id, { timeoutMs });
   }
 
-  /** Members of Raft that are not in this node's metadata. */
+  /** Returns the Raft members that are not in the local metadata. */
   #unregisteredMembers(): number[] {
     const { metadata, raft } = this.#parts;
     const { voters, learners } = raft.status.config;
     return [...voters, ...learners].filter((id) => !metadata.state.nodes.has(id));
   }
 
-  /** A Raft leader that is to be removed hands over the lead, so that another node removes it. */
+  /** Transfers Raft leadership away from this draining node, so that the new leader can remove it. */
   async #transferRaftAway(): Promise<void> {
     const { metadata, raft, isLive } = this.#parts;
     const { draining } = metadata.state;
@@ -329,7 +329,7 @@ export class Repair {
     }
   }
 
-  /** Looks at the partitions in turns with other work. `removeNode` checks it again. */
+  /** Whether the node has any replica. Yields to the event loop, so the `removeNode` command checks again. */
   async #holdsAnything(id: number): Promise<boolean> {
     const { clock, metadata } = this.#parts;
     let isFound = false;

@@ -1,6 +1,6 @@
 /**
- * Knows which segments may need repair, so that not all of them must be checked all the time: those that changed, and
- * all of them when a node is added, removed, lost or live again. Pure.
+ * Tracks which segments may need repair, to avoid repeated full scans. A segment is checked when it changes. All
+ * segments are checked when a node is added, removed, lost or live again. Pure.
  *
  * @module
  */
@@ -25,57 +25,57 @@ import {
 } from "./repair_plan.ts";
 import type { RepairStep } from "./repair_step.ts";
 
-/** Segments that are checked at a time. The rest waits for the next check, so that clients needn't wait. */
-const LOOKS_MAX = 2000;
+/** Maximum number of segments checked per call, so that the scan does not delay client requests. */
+const CHECKS_MAX = 2000;
 /**
- * How many steps that wait for busy nodes are passed at a time: in one partition, and in all. The segments of a partition
- * mostly have the same nodes, so other partitions are more likely to have work for idle ones.
+ * Maximum number of steps skipped per call because their nodes are busy, per partition and in total. A partition's
+ * segments mostly share the same nodes, so other partitions are more likely to have work for idle nodes.
  */
 const BLOCKED_MAX = { inPartition: 16, inAll: 128 } as const;
-/** Before a failed step is tried again. A change of the nodes ends the wait. */
+/** Backoff before a failed step is retried. A change in node state resets it. */
 const BACKOFF = new Backoff({ minMs: 1000, maxMs: 30_000 });
 
 /** The segments of a partition that may need repair. */
 interface Suspects {
-  /** All segments from this number on. Infinity for none. */
+  /** Every segment from this number on must be checked. Infinity if there is no such range. */
   from: number;
-  /** Besides them: segments that changed, or need a step that isn't done yet. */
+  /** Individual segments that have changed or have an unfinished step. */
   readonly single: Set<number>;
-  /** Segments whose step failed, until it succeeds. */
+  /** Failed steps, by segment number. An entry is removed when the step succeeds. */
   readonly failures: Map<number, Failure>;
 }
 
 interface Failure {
-  /** How often it failed, timeouts not included. */
+  /** Number of failures, excluding timeouts. */
   attempts: number;
-  /** The same with timeouts. */
+  /** Number of failures, including timeouts. */
   count: number;
   notBeforeMs: number;
   /** See `StepSubject.resumesAt`. */
   resumesAt: number | undefined;
 }
 
-/** What {@link RepairList.steps} may return. */
+/** Limits on the steps that {@link RepairList.steps} returns. */
 interface StepLimits {
   limit: number;
   nowMs: number;
-  /** The returned steps occupy these. Default: all nodes are idle. */
+  /** The slots that the returned steps occupy. Default: all nodes are idle. */
   slots?: NodeSlots;
-  /** Whether a step for the segment is under way. Default: none is. */
+  /** Whether a step is in progress for the segment. Default: false. */
   isRunning?: (target: Target) => boolean;
 }
 
 /** The segment of a step. */
 type Target = Pick<RepairStep, "partition" | "segment">;
 
-/** The segments of a list: those with one replica left, those below a raised factor, those on no disk, or all others. */
+/** The segments that a list covers: one replica left, below a raised replication factor, offloaded, or all others. */
 type Scope = "lastReplica" | "raised" | "released" | "ordinary";
 
-/** The list of one node. At first it has all segments. */
+/** The segments of one scope that may need repair. Initially it contains all segments. */
 export class RepairList {
   readonly #partitions: Map<string, Suspects> = new Map();
   #isAll = true;
-  /** The state of the nodes when the list was last used. */
+  /** Fingerprint of the node states when the list was last used. */
   #nodes = "";
   readonly #scope: Scope | undefined;
   #hasUnchecked = false;
@@ -85,7 +85,7 @@ export class RepairList {
     this.#scope = scope;
   }
 
-  /** Metadata changed; `null`: anything may have. */
+  /** Handles a metadata change. `null` means that anything may have changed. */
   changed(change: Change | null): void {
     if (change === null) {
       this.#isAll = true;
@@ -97,8 +97,8 @@ export class RepairList {
   }
 
   /**
-   * The step failed. It is returned again after a while, after those that haven't failed. `isSlow`: it timed out. What
-   * it has copied stays, and the same step continues.
+   * Records a failed step. It is returned again after a backoff, behind the steps that have not failed. `isSlow` means
+   * that it timed out, in which case the retry resumes the partial copy.
    */
   failed(
     { node, partition, segment }: RepairStep,
@@ -110,40 +110,40 @@ export class RepairList {
     const attempts = last.attempts + (isSlow ? 0 : 1);
     const resumesAt = isSlow ? node : undefined;
     suspects.failures.set(segment, { attempts, count, notBeforeMs, resumesAt });
-    // Move it to the end of both orders. Otherwise failed steps could block all others forever, if there are as many
-    // as are checked at a time.
+    // Move the segment and its partition to the end. Otherwise failed steps could fill every scan and starve the
+    // other segments.
     suspects.single.delete(segment);
     suspects.single.add(segment);
     this.#partitions.delete(partition);
     this.#partitions.set(partition, suspects);
   }
 
-  /** The step succeeded. The segment's next step hasn't failed yet. */
+  /** Records a successful step, which resets the segment's backoff. */
   done({ partition, segment }: Target): void {
     this.#partitions.get(partition)?.failures.delete(segment);
   }
 
-  /** The segments whose step has failed, and will be retried. */
+  /** Iterates over the segments whose step has failed and will be retried. */
   *failures(): Iterable<Target> {
     for (const [partition, { failures }] of this.#partitions) {
       for (const segment of failures.keys()) yield { partition, segment };
     }
   }
 
-  /** Whether {@link steps} has last stopped among segments that need nothing. Then the next call needn't wait. */
+  /** Whether the last {@link steps} call hit its scan limit on mostly healthy segments, and should be repeated soon. */
   get hasUnchecked(): boolean {
     return this.#hasUnchecked;
   }
 
   /**
-   * The next steps whose nodes have free slots, at most `limit`. A step is returned until `state` shows that it is done.
-   * A failed one is returned only after its delay, and only if the others leave its slots free.
+   * Returns up to `limit` steps whose nodes have free slots. A step is returned until `state` shows that it is done.
+   * A failed step is returned only after its backoff, and only if the other steps leave its slots free.
    */
   steps(state: MetadataState, view: RepairView, limits: StepLimits): RepairStep[] {
     const { isRunning, limit, nowMs, slots = new NodeSlots() } = limits;
-    view = remembered(view);
+    view = memoized(view);
     if (this.#scope === "lastReplica" && !state.nodes.keys().some(view.isLost)) {
-      // No segment is in this scope. The loss of a node makes the list check all of them.
+      // This scope is empty while no node is lost. Losing a node triggers a full scan.
       this.changed(null);
       this.#hasUnchecked = false;
       return [];
@@ -156,8 +156,8 @@ export class RepairList {
       steps.push(step);
       return true;
     };
-    let looks = 0, needless = 0, blocked = 0;
-    const isOver = () => steps.length >= limit || looks > LOOKS_MAX || blocked > BLOCKED_MAX.inAll;
+    let checks = 0, needless = 0, blocked = 0;
+    const isOver = () => steps.length >= limit || checks > CHECKS_MAX || blocked > BLOCKED_MAX.inAll;
     const waiting: [string, Suspects][] = [];
     const targetByFactor = new Map<number, number>();
     for (const [name, suspects] of this.#partitions) {
@@ -182,7 +182,7 @@ export class RepairList {
         const step = segment && this.#isInScope(state, { partition: partition!, segment }, view)
           ? stepFor(state, subject, view)
           : null;
-        looks++;
+        checks++;
         if (step === null) {
           needless++;
           suspects.single.delete(number);
@@ -196,13 +196,13 @@ export class RepairList {
       if (!partition || isDone) this.#partitions.delete(name);
       else if (blocked > blockedBefore) waiting.push([name, suspects]);
     }
-    // The next call begins with other partitions.
+    // Move blocked partitions to the end, so that the next call starts with others.
     for (const [name, suspects] of waiting) {
       this.#partitions.delete(name);
       this.#partitions.set(name, suspects);
     }
     for (const step of retries) admit(step);
-    this.#hasUnchecked = looks > LOOKS_MAX && 2 * needless > looks;
+    this.#hasUnchecked = checks > CHECKS_MAX && 2 * needless > checks;
     return steps;
   }
 
@@ -245,19 +245,19 @@ export class RepairList {
   }
 }
 
-/** Whether the partition exists, and has a sealed segment. */
+/** Whether the partition exists and has a sealed segment. */
 export function hasSealed(partition: PartitionInfo | undefined): boolean {
   return partition !== undefined && partition.segments.length > 1;
 }
 
-/** The same view, but each node is looked at only once: there may be thousands of segments. */
-function remembered(view: RepairView): RepairView {
+/** Memoizes the view per node, because it is queried for thousands of segments. */
+function memoized(view: RepairView): RepairView {
   const once = (ask: (node: number) => boolean) => {
     const known = new Map<number, boolean>();
     return (node: number) => {
-      let answer = known.get(node);
-      if (answer === undefined) known.set(node, answer = ask(node));
-      return answer;
+      let result = known.get(node);
+      if (result === undefined) known.set(node, result = ask(node));
+      return result;
     };
   };
   return {
@@ -268,7 +268,7 @@ function remembered(view: RepairView): RepairView {
   };
 }
 
-/** Single segments first, so that steps under way are continued before other segments are checked. */
+/** Yields individual segments first, so that unfinished steps continue before other segments are checked. */
 function* numbersOf(partition: PartitionInfo, suspects: Suspects): Iterable<number> {
   const single = new Set(suspects.single);
   yield* single;
@@ -276,7 +276,7 @@ function* numbersOf(partition: PartitionInfo, suspects: Suspects): Iterable<numb
   for (let index = indexFrom(partition, suspects.from); index < segments.length; index++) {
     const { count, number } = segments[index]!;
     if (count === null) continue;
-    // Count it before the caller checks it. If the caller stops there, the next call begins after it.
+    // Advance before yielding, so that the next call resumes after this segment if the caller stops here.
     suspects.from = number + 1;
     if (!single.has(number)) yield number;
   }

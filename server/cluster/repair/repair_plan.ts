@@ -1,5 +1,5 @@
 /**
- * Decides what a sealed segment needs: a further replica, or one less. Pure.
+ * Decides whether a sealed segment needs a replica added or dropped. Pure.
  *
  * @module
  */
@@ -17,19 +17,19 @@ import { FREE_SHARE_FLOOR } from "./move_plan.ts";
 import type { NodeSlots } from "./node_slots.ts";
 import type { RepairStep } from "./repair_step.ts";
 
-/** Minimum number of live replicas with which a segment waits for a silent zone. */
+/** Minimum number of live replicas that a segment needs to wait for an unresponsive zone. */
 const WAITING_REPLICAS_MIN = 2;
 
-/** What the plan needs to know besides metadata. */
+/** The state outside metadata on which repair decisions depend. */
 export interface RepairView {
-  /** The node was heard recently, and is connected. */
+  /** Whether the node is connected and has had recent contact. */
   isLive: (node: number) => boolean;
-  /** The node has been silent for so long that others replace it. */
+  /** Whether the node has been absent long enough for its replicas to be replaced. */
   isLost: (node: number) => boolean;
-  /** The node's whole zone is silent, and is expected back. Default: no node's is. */
+  /** Whether the node's entire zone is unresponsive and is expected to return. Default: false. */
   isAwaited?: ((node: number) => boolean) | undefined;
   topology: Topology;
-  /** `failing`: a copy from it has just failed. Default: there is none. */
+  /** State of the bucket: `failing` if a copy from it has recently failed, `undefined` if there is no bucket. */
   bucket?: "good" | "failing" | undefined;
 }
 
@@ -39,17 +39,17 @@ export interface StepSubject {
   segment: SegmentInfo | undefined;
   /** See {@link targetReplicas}. */
   wanted: number;
-  /** How often the step has failed. */
+  /** Number of failed attempts. */
   attempt?: number;
-  /** The target of an attempt that has timed out. It has a part of the copy. */
+  /** The target node of an attempt that timed out. It has a partial copy. */
   resumesAt?: number | undefined;
-  /** The replica to drop if there is one too many, and this one is as good as any. */
+  /** The preferred replica to drop from an over-replicated set, if no other choice is better. */
   replaces?: number | undefined;
-  /** Among equally good nodes, those with a free slot come first. */
+  /** Used to prefer nodes with a free slot among equally ranked nodes. */
   slots?: NodeSlots | undefined;
 }
 
-/** Whether all replicas of the segment but one are on lost nodes. A segment that never had more doesn't count. */
+/** Whether lost nodes have left the segment with at most one replica. False if no replica is on a lost node. */
 export function hasLastReplica(
   state: MetadataState,
   { replicas }: SegmentInfo,
@@ -61,8 +61,8 @@ export function hasLastReplica(
 }
 
 /**
- * Whether the segment lacks replicas only because its topic's factor was raised. Metadata doesn't have the former factor.
- * So this holds if the topic was ever reassigned, and no replica is lost or leaving.
+ * Whether the segment lacks replicas only because the replication factor was raised. Metadata does not store the
+ * previous factor, so this is assumed if the topic was ever reassigned and no replica is lost or draining.
  */
 export function isBelowRaisedFactor(
   state: MetadataState,
@@ -74,7 +74,7 @@ export function isBelowRaisedFactor(
     remainingReplicas(state, segment, view).length === length;
 }
 
-/** The share of the target's volume that a copy of the segment leaves free for appends. */
+/** Returns the fraction of the target's volume that a copy of the segment must leave free for appends. */
 export function freeShareFloorOf(
   state: MetadataState,
   segment: SegmentInfo,
@@ -83,12 +83,12 @@ export function freeShareFloorOf(
   return hasLastReplica(state, segment, view) ? FREE_SHARE_FLOOR_MIN : FREE_SHARE_FLOOR;
 }
 
-/** Whether the step copies at the rate of moves. */
+/** Whether the step is subject to the rate limit for moves. */
 export function isThrottled(step: RepairStep): boolean {
   return step.kind !== "drop" && (step.kind === "move" || step.isThrottled === true);
 }
 
-/** How many replicas a segment of the partition should have with the present nodes. */
+/** Returns the target number of replicas for the partition's segments, given the current nodes. */
 export function targetReplicas(
   state: MetadataState,
   partition: PartitionInfo,
@@ -101,9 +101,9 @@ export function targetReplicas(
 }
 
 /**
- * Returns a test for many segments of a partition: whether too few nodes hold the segment, without those that are lost
- * or being drained. A node counts as missing even if there is no other to copy to, also after its removal and after
- * a restore (`expectedNodes`). A released segment needs no replica, and a hole can't get one.
+ * Returns a predicate for whether a segment of the partition is under-replicated. Replicas on lost or draining nodes do
+ * not count. A replica is missing even if no target node exists, including after a node removal or a restore
+ * (`expectedNodes`). Offloaded segments and holes are never under-replicated.
  */
 export function underReplication(
   state: MetadataState,
@@ -126,8 +126,8 @@ export function underReplication(
 }
 
 /**
- * What a segment needs next. Nothing while it isn't sealed. Each new attempt copies from another node, and after all of
- * them to another node. So one incomplete replica, or one full disk, doesn't block the repair.
+ * Returns the next step for a sealed segment, or `null` if it needs none. Retries rotate through the sources and then
+ * through the targets, so that one incomplete replica or one full disk cannot block the repair.
  */
 export function stepFor(
   state: MetadataState,
@@ -136,18 +136,18 @@ export function stepFor(
 ): RepairStep | null {
   const { attempt = 0, partition, segment, slots, wanted } = subject;
   if (segment === undefined || segment.count === null) return null;
-  // Mostly nothing is to be done. After a failover that is so for thousands of segments.
+  // Fast path for healthy segments. After a failover, thousands of them are checked.
   const isKept = (id: number) => state.nodes.has(id) && !state.draining.has(id) && !view.isLost(id);
   if (segment.replicas.length === wanted && segment.replicas.every(isKept)) return null;
-  // ⛔ Otherwise it would be copied and released in turn. Without a local retention, this is its way back.
+  // ⛔ Rehydrate only if the topic has no local retention. Otherwise copying and offloading would alternate forever.
   if (isOffloaded(segment) && localRetentionOf(partition.topic) !== null) return null;
   const target = { partition: partition.name, segment: segment.number };
   const keepers = remainingReplicas(state, segment, view);
   const awaited = awaitedReplicas(state, { segment, keepers }, view);
   if (keepers.length + awaited.length < wanted) {
-    const round = Math.floor(attempt / Math.max(1, allSourcesOf(segment, view).length));
+    const rotation = Math.floor(attempt / Math.max(1, allSourcesOf(segment, view).length));
     const staying = [...keepers, ...awaited];
-    const node = targetFor(state, { ...subject, segment, staying, round }, view);
+    const node = targetFor(state, { ...subject, segment, staying, rotation }, view);
     if (node === undefined) return null;
     const from = sourceFor(state, { segment, node, attempt, slots }, view);
     if (from === undefined) return null;
@@ -157,16 +157,16 @@ export function stepFor(
   const gone = goneReplica(state, { partition, segment, keepers }, view);
   const node = gone ?? surplusReplica({ ...subject, segment, keepers }, view);
   if (node === undefined) return null;
-  // ⛔ Including the silent ones: a node that was paused takes all others for lost, and doesn't know that it was
-  // paused.
+  // ⛔ Include the unresponsive replicas. After an undetected process pause, this node may wrongly consider all other
+  // nodes lost.
   const others = segment.replicas.filter((id) => id !== node);
   const drop = { kind: "drop" as const, ...target, node, keepers: others };
   return gone === undefined ? { ...drop, isSurplus: true } : drop;
 }
 
 /**
- * The lost replicas that aren't replaced yet, since their whole zone is silent. Zones mostly return, and meanwhile each
- * other disk would get half as much again. ⛔ V5. A segment with a single live replica never waits.
+ * Returns the lost replicas whose replacement is deferred because their entire zone is unresponsive. Zones usually
+ * return, and repair would add 50% to every other disk. ⛔ V5. A segment with a single live replica never waits.
  */
 function awaitedReplicas(
   state: MetadataState,
@@ -177,31 +177,31 @@ function awaitedReplicas(
   return segment.replicas.filter((id) => isLost(id) && isAwaited?.(id) && !isLeaving(state, id));
 }
 
-/** A removed node may still be in a replica set that was chosen by a leader which hadn't heard of the removal. */
+/** Whether the node is draining or removed. A leader with stale metadata can put a removed node in a replica set. */
 function isLeaving(state: MetadataState, node: number): boolean {
   return state.draining.has(node) || !state.nodes.has(node);
 }
 
-/** A lost or drained node whose replica isn't needed. */
+/** Returns a lost or draining node whose replica is no longer needed. */
 function goneReplica(
   state: MetadataState,
   subject: { partition: PartitionInfo; segment: SegmentInfo; keepers: readonly number[] },
   view: Pick<RepairView, "isLost">,
 ): number | undefined {
   const { keepers, segment, partition: { topic: { replicationFactor } } } = subject;
-  // ⛔ Drop a lost replica only after others have replaced it. Until then it may return with all its records.
+  // ⛔ Drop a lost replica only after it has been replaced. Until then it may return with all its records.
   if (keepers.length >= replicationFactor) {
     const lost = segment.replicas.find((id) => view.isLost(id) && !isLeaving(state, id));
     if (lost !== undefined) return lost;
   }
-  // Drop lost ones first. They don't answer, but a majority of the remaining replicas must.
+  // Drop lost nodes first. They do not respond, and a drop needs responses from a majority of the remaining replicas.
   const leaving = segment.replicas.filter((id) => isLeaving(state, id));
   return leaving.find(view.isLost) ?? leaving[0];
 }
 
 /**
- * A healthy replica that isn't needed: after a move, after a lost node has returned, or after the replication factor was
- * lowered. ⛔ V4. No other choice would leave the segment in more zones or on more machines.
+ * Returns a healthy excess replica, left by a move, a returning node or a reduced replication factor. ⛔ V4. No other
+ * choice would leave the segment in more zones or on more hosts.
  */
 function surplusReplica(
   subject: StepSubject & { segment: SegmentInfo; keepers: readonly number[] },
@@ -232,17 +232,17 @@ function remainingReplicas(
 }
 
 /**
- * A live node without a replica, by the placement's order. Only the replicas that stay count for that. If the first
- * node is busy, the next equally good one with a free slot takes the copy, so that all nodes work. If no node has
- * enough free space, it returns one that hasn't: that step fails before it copies, and its error tells the operator.
+ * Chooses a live node for a new replica, ranked against the remaining replicas. If the best node is busy, an equally
+ * ranked node with a free slot is used, so that all nodes share the work. If no node has enough free space, one is
+ * returned anyway. That step fails before copying, and its error informs the operator.
  */
 function targetFor(
   state: MetadataState,
-  subject: StepSubject & { segment: SegmentInfo; staying: readonly number[]; round: number },
+  subject: StepSubject & { segment: SegmentInfo; staying: readonly number[]; rotation: number },
   view: RepairView,
 ): number | undefined {
   const { isLive, topology } = view;
-  const { partition: { assigned, name }, resumesAt, round, segment, slots, staying } = subject;
+  const { partition: { assigned, name }, resumesAt, rotation, segment, slots, staying } = subject;
   const live = [...state.nodes.keys()].filter((id) =>
     isLive(id) && !state.draining.has(id) && !segment.replicas.includes(id)
   );
@@ -254,29 +254,29 @@ function targetFor(
   const key = { partition: name, segment: segment.number };
   const ordered = topology.targets(key, { staying, candidates })
     .sort((a, b) => Number(isAssigned(b)) - Number(isAssigned(a)));
-  const first = ordered[round % Math.max(1, ordered.length)];
-  if (first === undefined || slots === undefined || round > 0) return first;
+  const first = ordered[rotation % Math.max(1, ordered.length)];
+  if (first === undefined || slots === undefined || rotation > 0) return first;
   return ordered.find((to) =>
-    slots.taking(to) < SLOTS_PER_NODE && isAssigned(to) === isAssigned(first) &&
+    slots.inbound(to) < SLOTS_PER_NODE && isAssigned(to) === isAssigned(first) &&
     topology.isLowOnSpace(to) === topology.isLowOnSpace(first) &&
     topology.keepsSpread([...staying, first], { from: first, to })
   ) ?? first;
 }
 
-/** The source for a copy to `node`: the cheapest and least busy one, and another one for each further attempt. */
+/** Chooses the source of a copy to `node`: the cheapest and least busy one first, and a different one per retry. */
 export function sourceFor(
   state: MetadataState,
   subject: { segment: SegmentInfo; node: number; attempt: number; slots?: NodeSlots | undefined },
   view: RepairView,
 ): number | undefined {
   const { attempt, node, segment, slots } = subject;
-  // Traffic between zones costs money, and that with a bucket in the same region doesn't.
+  // Cross-zone traffic is billed, but traffic from a bucket in the same region is not.
   const zoneOf = (id: number) => state.nodes.get(id)?.zone;
-  // ⛔ While it is down, each of thousands of segments would wait for it first, before any is tried at another node.
+  // ⛔ Try a failing bucket last. Otherwise thousands of segments would each wait for it before trying a node.
   const bucketCost = view.bucket === "good" ? 1 : 3;
   const costOf = (id: number) => id === BUCKET ? bucketCost : zoneOf(id) === zoneOf(node) ? 0 : 2;
-  // Retries need a fixed order, so that each source has its turn.
-  const loadOf = (id: number) => attempt === 0 ? slots?.giving(id) ?? 0 : 0;
+  // Retries need a stable order, so that every source is tried.
+  const loadOf = (id: number) => attempt === 0 ? slots?.outbound(id) ?? 0 : 0;
   const sources = allSourcesOf(segment, view)
     .sort((a, b) => costOf(a) - costOf(b) || loadOf(a) - loadOf(b));
   return sources[attempt % Math.max(1, sources.length)];

@@ -33,7 +33,7 @@ function stateWith(
   ]);
 }
 
-/** `zones`: a letter for each node. */
+/** `zones` has one letter per node. */
 function viewOf(options: { dead?: number[]; lost?: number[]; zones?: string }): RepairView {
   const { dead = [], lost = [], zones = "" } = options;
   return {
@@ -98,7 +98,7 @@ Deno.test("stepFor() drops a surplus replica when a lost node returns", () => {
   assert.equal(step?.kind, "drop");
 });
 
-Deno.test("stepFor() drops nothing if all other nodes seem lost, as after a pause", () => {
+Deno.test("stepFor() drops nothing if all other nodes appear lost, as after a process pause", () => {
   const state = stateWith({ nodes: 5, replicas: [1, 2, 3], factor: 3 });
   assert.deepEqual(repairPlan(state, viewOf({ lost: [2, 3, 4, 5] }), 9), []);
 });
@@ -113,14 +113,14 @@ Deno.test("stepFor() drops a lost node's replica once enough others have the seg
   ]);
 });
 
-Deno.test("stepFor() counts silent nodes among those that must have the segment before a drop", () => {
+Deno.test("stepFor() includes unresponsive nodes in the replicas that a drop must check", () => {
   const state = stateWith({ nodes: 3, replicas: [1, 2, 3], factor: 3, draining: [2] });
   assert.deepEqual(repairPlan(state, viewOf({ lost: [3] }), 9), [
     { kind: "drop", partition: "t", segment: 1, node: 2, keepers: [1, 3] },
   ]);
 });
 
-Deno.test("stepFor() drops lost nodes first among those that are drained", () => {
+Deno.test("stepFor() drops the lost nodes first among draining nodes", () => {
   const state = stateWith({ nodes: 3, replicas: [1, 2, 3], factor: 3, draining: [2, 3] });
   assert.deepEqual(repairPlan(state, viewOf({ lost: [3] }), 9), [
     { kind: "drop", partition: "t", segment: 1, node: 3, keepers: [1, 2] },
@@ -138,7 +138,7 @@ Deno.test("stepFor() drops the replica of a removed node", () => {
   ]);
 });
 
-Deno.test("stepFor() ends: after its steps nothing is left to do", () => {
+Deno.test("stepFor() converges to a state that needs no further step", () => {
   const ids = [1, 2, 3, 4, 5];
   const subset = fc.subarray(ids, { minLength: 1, maxLength: 4 });
   fc.assert(fc.property(
@@ -148,10 +148,10 @@ Deno.test("stepFor() ends: after its steps nothing is left to do", () => {
     (replicas, lost, factor) => {
       const state = stateWith({ nodes: 5, replicas, factor, draining: lost.slice(1) });
       const view = viewOf({ lost: lost.slice(0, 1) });
-      for (let round = 0; round < 20; round++) {
+      for (let pass = 0; pass < 20; pass++) {
         const [step] = repairPlan(state, view, 1);
         if (step === undefined) break;
-        assert.ok(round < 12, "repair goes round in circles");
+        assert.ok(pass < 12, "repair does not converge");
         const kind = step.kind === "copy" ? "addReplica" as const : "dropReplica" as const;
         const { partition, segment, node } = step;
         assert.deepEqual(
@@ -176,7 +176,7 @@ Deno.test("stepFor() ends: after its steps nothing is left to do", () => {
   ));
 });
 
-Deno.test("RepairList.steps() misses no segment, whatever changes while it checks a few at a time", () => {
+Deno.test("RepairList.steps() misses no segment when the state changes during an incremental scan", () => {
   const state = stateWith({ nodes: 4, replicas: [1, 2, 3], factor: 3 });
   for (let segment = 2; segment <= 9; segment++) {
     const seal = sealing(segment, 1, { expectedNodeEpoch: "r1", nextReplicas: [1, 2, 3] });
@@ -185,9 +185,9 @@ Deno.test("RepairList.steps() misses no segment, whatever changes while it check
   const list = new RepairList();
   const view = viewOf({ lost: [2] });
   const done: number[] = [];
-  for (let round = 0; round < 40; round++) {
+  for (let pass = 0; pass < 40; pass++) {
     const step = list.steps(state, view, { limit: 1, nowMs: 0 })[0];
-    list.changed({ kind: "partition", partition: "t", segment: 9 - round % 9 });
+    list.changed({ kind: "partition", partition: "t", segment: 9 - pass % 9 });
     if (step === undefined) continue;
     const { partition, segment, node } = step;
     if (step.kind === "copy") done.push(segment);
@@ -201,7 +201,7 @@ Deno.test("RepairList.steps() misses no segment, whatever changes while it check
   assert.deepEqual(list.steps(state, view, { limit: 9, nowMs: 0 }), []);
 });
 
-/** Five partitions with one sealed segment each, which only node 3 has. Node 3 is drained. */
+/** Five partitions, each with one sealed segment whose only replica is on the draining node 3. */
 function drainingState(): MetadataState {
   const state = stateWith({ nodes: 3, replicas: [3], factor: 1 });
   for (const partition of ["u", "v", "w", "x"]) {
@@ -226,7 +226,7 @@ Deno.test("RepairList.steps() doesn't let failing steps block others", () => {
   assert.deepEqual([...new Set(tried.slice(0, 5))].sort(), ["t", "u", "v", "w", "x"]);
 });
 
-Deno.test("RepairList.steps() retries failed steps after growing delays, and at once when a node changes", () => {
+Deno.test("RepairList.steps() retries failed steps with backoff, and immediately when a node changes", () => {
   const state = stateWith({ nodes: 4, replicas: [3], factor: 1, draining: [3] });
   const list = new RepairList();
   const triedAtMs: number[] = [];
@@ -242,7 +242,7 @@ Deno.test("RepairList.steps() retries failed steps after growing delays, and at 
   assert.equal(list.steps(state, viewOf({ dead: [2] }), limits).length, 1);
 });
 
-Deno.test("RepairList.steps() returns the next step of a segment at once", () => {
+Deno.test("RepairList.steps() returns a segment's next step immediately", () => {
   const state = stateWith({ nodes: 4, replicas: [3], factor: 1, draining: [3] });
   const list = new RepairList();
   const [copy] = list.steps(state, viewOf({}), { limit: 2, nowMs: 0 });
@@ -253,7 +253,7 @@ Deno.test("RepairList.steps() returns the next step of a segment at once", () =>
   assert.equal(list.steps(state, viewOf({}), { limit: 2, nowMs: 1 })[0]?.kind, "drop");
 });
 
-Deno.test("RepairList.steps() copies from another node after a failure, and later to another one", () => {
+Deno.test("RepairList.steps() retries with another source, and then with another target", () => {
   const state = stateWith({ nodes: 5, replicas: [1, 2, 3], factor: 3 });
   const list = new RepairList();
   const view = viewOf({ lost: [3] });
@@ -273,7 +273,7 @@ Deno.test("RepairList.steps() copies from another node after a failure, and late
   assert.notEqual(next(false), slow);
 });
 
-Deno.test("stepFor() replaces a lost replica in its own zone, also if another node is idle", () => {
+Deno.test("stepFor() replaces a lost replica within its zone, even if another node is idle", () => {
   const state = stateWith({ nodes: 6, replicas: [1, 2, 3], factor: 3 });
   const partition = state.partitions.get("t")!, [segment] = partition.segments;
   const view = viewOf({ lost: [3], zones: "abcabc" }), slots = new NodeSlots();
@@ -291,10 +291,10 @@ Deno.test("stepFor() never drops a surplus replica that is the only one in its z
     stepFor(state, { partition, segment, wanted: 3, replaces }, viewOf({ zones: "aabc" }))!.node;
   assert.deepEqual([dropped(1), dropped(2)], [1, 2]);
   assert.ok(dropped(3) <= 2 && dropped(4) <= 2);
-  assert.deepEqual(repairPlan(state, viewOf({ dead: [3] }), 9), [], "all others must answer");
+  assert.deepEqual(repairPlan(state, viewOf({ dead: [3] }), 9), [], "all others must respond");
 });
 
-Deno.test("RepairList.steps() keeps all nodes busy, with two copies in and two out at most", () => {
+Deno.test("RepairList.steps() keeps all nodes busy, with at most two inbound and two outbound copies", () => {
   const nodes = Array.from({ length: 13 }, (_, i) => i + 1);
   // The first partition's segments would fill the list, and all have the same two sources.
   const partitions = nodes.slice(0, 12).map((id) => ({
@@ -319,5 +319,5 @@ Deno.test("RepairList.steps() keeps all nodes busy, with two copies in and two o
     slots,
   });
   assert.ok(steps.length >= 22, `${steps.length} of 24`);
-  for (const id of nodes) assert.ok(slots.taking(id) <= 2 && slots.giving(id) <= 2);
+  for (const id of nodes) assert.ok(slots.inbound(id) <= 2 && slots.outbound(id) <= 2);
 });

@@ -4,7 +4,7 @@
  * @module
  */
 
-/** Copies a segment to `node`. A `move` does that at a limited rate, for a segment that has all its replicas. */
+/** Copies a segment to `node`. A `move` is a throttled copy of a fully replicated segment. */
 export interface CopyStep {
   kind: "copy" | "move";
   partition: string;
@@ -12,13 +12,13 @@ export interface CopyStep {
   node: number;
   /** The source: a node, or `BUCKET`. */
   from: number;
-  /** Of a move: the node whose replica is dropped afterwards. */
+  /** For a move: the node whose replica is dropped afterwards. */
   replaces?: number;
-  /** Of a copy: it is for a raised replication factor, so it has the rate and the slots of a move. */
+  /** For a copy: set if it is due to a raised replication factor. It then has the rate and slot limits of a move. */
   isThrottled?: true;
 }
 
-/** Drops the replica on `node`, but only if enough of `keepers` have the segment whole. */
+/** Drops the replica on `node` if enough of `keepers` have a complete copy. */
 export interface DropStep {
   kind: "drop";
   partition: string;
@@ -26,9 +26,9 @@ export interface DropStep {
   node: number;
   /** All other replicas. */
   keepers: number[];
-  /** The node is neither lost nor drained. Then all keepers must have the segment whole, otherwise a majority. */
+  /** Set if the node is neither lost nor draining. All keepers must then be complete, instead of a majority. */
   isSurplus?: true;
 }
 
-/** One thing to do for one segment. */
+/** One repair action for one segment. */
 export type RepairStep = CopyStep | DropStep;

@@ -22,10 +22,10 @@ import {
 const LENGTH = 5;
 const WHOLE: Digest = { length: LENGTH, entries: LENGTH, checksum: 7 };
 const NOTHING: Digest = { length: 0, entries: 0, checksum: 0 };
-/** A repair checks its segments once a second. */
+/** Repair checks its segments once per second. */
 const LOOK_MS = 1100;
 
-/** Four nodes, which all have segment 1 of partition t: one more than needed. */
+/** Four nodes that all have segment 1 of partition t, which is one replica too many. */
 function fourHolders(): MetadataState {
   return stateAfter([
     ...[1, 2, 3, 4].map((id) => registration(id)),
@@ -34,7 +34,7 @@ function fourHolders(): MetadataState {
   ]);
 }
 
-/** What most tests leave as it is. No node takes moves. */
+/** Default dependencies. Moves are disabled. */
 function usualParts(state: MetadataState): Pick<RepairParts, "absentMs" | "moves" | "topology"> {
   return {
     topology: () => new Topology(state.nodes.values()),
@@ -48,7 +48,7 @@ function usualParts(state: MetadataState): Pick<RepairParts, "absentMs" | "moves
   };
 }
 
-/** The repair of a node that believes to lead Raft, and sees the other nodes like this. */
+/** Creates the repair of a node that considers itself the Raft leader, with the given view of its peers. */
 function repairAt(
   clock: SimClock,
   state: MetadataState,
@@ -113,23 +113,23 @@ function inZones(zones: string): { state: MetadataState; replicas: () => readonl
 
 const MOVING = { lost: [], copySlice: copyAll, moveBytesPerSecond: () => 1000 };
 
-Deno.test("Repair drops nothing if another leader has changed the replicas since it asked them", async () => {
+Deno.test("Repair drops nothing if another leader has changed the replica set since the digests were read", async () => {
   const clock = new SimClock();
   const state = fourHolders();
   const replicas = () => state.partitions.get("t")!.segments[0]!.replicas;
   const held = new Map([[1, WHOLE], [2, WHOLE], [3, NOTHING], [4, WHOLE]]);
-  // The first leader takes 4 for lost, and wants to drop it, since 1 and 2 have the segment. It is paused before it gets their answers.
+  // The first leader considers node 4 lost, and plans to drop it. It pauses before nodes 1 and 2 return their digests.
   let resume = () => {};
   const pause = new Promise<void>((resolve) => resume = resolve);
   const first = repairAt(clock, state, {
     lost: [4],
     digest: (node) => {
-      const answer = held.get(node)!;
-      return pause.then(() => answer);
+      const result = held.get(node)!;
+      return pause.then(() => result);
     },
   });
   await clock.runFor(LOOK_MS);
-  // The second one takes 1 for lost, and drops it, since 2 and 4 have the segment.
+  // The second leader considers node 1 lost, and drops it because nodes 2 and 4 have the segment.
   const second = repairAt(clock, state, {
     lost: [1],
     digest: (node) => Promise.resolve(held.get(node)!),
@@ -145,7 +145,7 @@ Deno.test("Repair drops nothing if another leader has changed the replicas since
   first.stop();
 });
 
-Deno.test("Repair drops a replica only when a majority of the others have the whole segment", async () => {
+Deno.test("Repair drops a replica only when a majority of the others are complete", async () => {
   const clock = new SimClock();
   const state = fourHolders();
   const held = new Map([[1, WHOLE], [2, NOTHING], [3, NOTHING], [4, WHOLE]]);
@@ -162,7 +162,7 @@ Deno.test("Repair drops a replica only when a majority of the others have the wh
   repair.stop();
 });
 
-Deno.test("Repair doesn't remove a member of Raft that this node's metadata lacks only for a moment", async () => {
+Deno.test("Repair does not remove a Raft member that is missing only from stale metadata", async () => {
   const clock = new SimClock();
   const state = new MetadataState();
   const register = (id: number) => assert.ok(state.apply(registration(id), []).ok);
@@ -195,7 +195,7 @@ Deno.test("Repair doesn't remove a member of Raft that this node's metadata lack
   assert.deepEqual(removed, [4]);
 });
 
-Deno.test("Repair collects no changes while this node doesn't lead Raft", () => {
+Deno.test("Repair tracks no changes while this node is not the Raft leader", () => {
   const looked: string[] = [];
   for (const role of ["leader", "follower"]) {
     const raft = fake<RaftNode>({ isLeader: role === "leader" });
@@ -219,7 +219,7 @@ Deno.test("Repair collects no changes while this node doesn't lead Raft", () => 
   assert.deepEqual(looked, ["leader"]);
 });
 
-Deno.test("Repair warns of a node that takes no copies once, however many it should get", async () => {
+Deno.test("Repair warns only once about a node on which all copies fail", async () => {
   const clock = new SimClock();
   const partitions = Array(200).fill({ leader: 1, replicas: [1, 2, 3] });
   const state = stateAfter([
@@ -259,7 +259,7 @@ Deno.test("Repair moves a segment to a third zone: it adds the copy, and then dr
   repair.stop();
 });
 
-Deno.test("Repair adds no copy that differs from its source, and says that moves fail", async () => {
+Deno.test("Repair adds no copy that differs from its source, and reports the failed move", async () => {
   const clock = new SimClock(), { state, replicas } = inZones("aabc");
   const warnings: unknown[] = [];
   const repair = repairAt(clock, state, {
@@ -275,7 +275,7 @@ Deno.test("Repair adds no copy that differs from its source, and says that moves
   repair.stop();
 });
 
-Deno.test("Repair drops a healthy replica only when all others have the whole segment", async () => {
+Deno.test("Repair drops a healthy replica only when all others are complete", async () => {
   const clock = new SimClock(), { state, replicas } = inZones("aabc");
   let third = NOTHING;
   const digest = (node: number) => Promise.resolve(node === 3 ? third : WHOLE);
@@ -295,7 +295,7 @@ Deno.test("Repair doesn't rely on a copy's digests after another change of the s
     lost: [3],
     copySlice: copyAll,
     digest: (node) => Promise.resolve(node === 4 ? WHOLE : old),
-    // Meanwhile another leader has added node 4, dropped it, and added it again. Then the other disks were damaged.
+    // Meanwhile another leader added, dropped and re-added node 4. The other replicas then became corrupt.
     onPropose: ({ kind }) => {
       if (kind !== "addReplica") return;
       for (const each of ["addReplica", "dropReplica", "addReplica"] as const) {
@@ -326,7 +326,7 @@ Deno.test("Repair keeps the only replica if the copy was deleted before its addi
   const repair = repairAt(clock, state, {
     ...MOVING,
     digest: (node) => Promise.resolve(node === 2 ? copy : WHOLE),
-    // The leader was paused after the comparison, and node 2 has deleted the copy as garbage.
+    // The leader was paused after the comparison, and node 2 garbage-collected the copy.
     onPropose: () => copy = NOTHING,
   });
   await clock.runFor(LOOK_MS);
@@ -334,7 +334,7 @@ Deno.test("Repair keeps the only replica if the copy was deleted before its addi
   assert.deepEqual(state.partitions.get("t")!.segments[0]!.replicas, [1, 2]);
 });
 
-Deno.test("Repair moves the segments behind those whose moves always fail", async () => {
+Deno.test("Repair moves other segments while some moves fail persistently", async () => {
   const clock = new SimClock(), state = onOneNode(21), partition = state.partitions.get("t")!;
   partition.assigned = [2];
   const repair = repairAt(clock, state, {
@@ -347,7 +347,7 @@ Deno.test("Repair moves the segments behind those whose moves always fail", asyn
   assert.deepEqual(partition.segments[0]!.replicas, [2]);
 });
 
-Deno.test("Repair says which replica prevents a drop, and why", async () => {
+Deno.test("Repair reports which replica prevents a drop, and why", async () => {
   const clock = new SimClock(), reasons = new Set<unknown>();
   const repair = repairAt(clock, fourHolders(), {
     lost: [4],
@@ -362,7 +362,7 @@ Deno.test("Repair says which replica prevents a drop, and why", async () => {
   assert.match([...reasons].join(), /node 2: 0 records.*node 3: a frame is corrupt/);
 });
 
-Deno.test("Repair keeps a move's rate, and ends the move when its segment needs a repair", async () => {
+Deno.test("Repair throttles a move, and cancels it when its segment needs repair", async () => {
   const clock = new SimClock(), { state, replicas } = inZones("aabc");
   const lost: number[] = [];
   let position = 0;
@@ -380,7 +380,7 @@ Deno.test("Repair keeps a move's rate, and ends the move when its segment needs 
   repair.stop();
 });
 
-Deno.test("Repair waits an hour for a silent zone, but not with a single live replica", async () => {
+Deno.test("Repair waits an hour for an unresponsive zone, unless only one replica is live", async () => {
   const replicasAfter = async (ms: number, lost: number[]) => {
     const clock = new SimClock(), { state, replicas } = inZones("abcabc");
     const repair = repairAt(clock, state, { lost, copySlice: copyAll });
@@ -416,7 +416,7 @@ Deno.test("Repair follows a topic's replication factor, up and down, and keeps t
 
 const GB = 1e9;
 
-/** Partition t has a sealed segment of 1 GB for each replica set. `zones`: a letter for each node. */
+/** Partition t has a sealed segment of 1 GB for each replica set. `zones` has one letter per node. */
 function withSegments(zones: string, sets: readonly number[][]) {
   const state = stateAfter([
     ...[...zones].map((_, i) => registration(i + 1)),
@@ -446,7 +446,7 @@ function raiseFactor(state: MetadataState, replicationFactor: number): void {
 
 const copyGb: RepairLink["copySlice"] = () => Promise.resolve({ position: LENGTH, bytes: GB });
 
-Deno.test("Repair leaves free space on the target, says why it waits, and goes on later", async () => {
+Deno.test("Repair leaves free space on the target, reports why it waits, and resumes later", async () => {
   for (const [lost, copies] of [[[3], 3], [[2, 3], 6]] as const) {
     const clock = new SimClock(), reasons = new Set<unknown>();
     const { state, heldBy } = withSegments("aaaa", Array(10).fill([1, 2, 3]));
@@ -491,7 +491,7 @@ Deno.test("Repair copies segments with one replica left first", async () => {
   assert.deepEqual([copied[0], heldBy(2), heldBy(3)], [51, 51, 51]);
 });
 
-Deno.test("Repair copies for a raised factor at the rate of moves, until a replica is lost", async () => {
+Deno.test("Repair throttles copies for a raised replication factor until a replica is lost", async () => {
   const clock = new SimClock(), { state, heldBy } = withSegments("aaa", Array(20).fill([1, 2]));
   raiseFactor(state, 3);
   const lost: number[] = [];
@@ -527,7 +527,7 @@ Deno.test("Repair relieves a nearly full node while other segments move to a sec
   assert.ok(heldBy(4) > 2, "the moves for zones go on");
 });
 
-Deno.test("Repair keeps a very low rate without long pauses inside a copy", async () => {
+Deno.test("Repair enforces a very low rate without long delays between slices", async () => {
   const clock = new SimClock(), state = onOneNode(2), callsMs: number[] = [];
   state.partitions.get("t")!.assigned = [2];
   const repair = repairAt(clock, state, {

@@ -1,6 +1,6 @@
 /**
- * Reads all sealed segments of this node, and its own logs (Raft's, fences), slowly, again and again. So corruption is
- * found while other replicas are still good. (Reading checks the checksum of every frame.)
+ * Periodically reads this node's sealed segments and internal logs (Raft, fences) at a limited rate. Every read
+ * verifies the frame checksums, so corruption is detected while other replicas are still intact.
  *
  * @module
  */
@@ -16,66 +16,63 @@ import {
 } from "../../replication/mod.ts";
 import { counter, defineRowMetrics, gauge, type Metrics } from "../../metrics/mod.ts";
 
-/** Bytes of one read. */
+/** Size of one read, in bytes. */
 const READ_BYTES = 256 * 1024;
-/** The least that a read counts for, since small segments cost time too. */
+/** Minimum bytes charged to the rate limit per read, because small segments also have a fixed cost. */
 const CHARGED_BYTES_MIN = 16 * 1024;
-/** So much of the time of a read is deducted from the pause after it, milliseconds. */
+/** Maximum read time that is deducted from the following delay, in milliseconds. */
 const READ_MS_MAX = 20;
-/** How long to wait after the start, when there is other work, milliseconds. */
+/** Delay before the first pass, in milliseconds. It keeps the scrub from competing with startup. */
 const FIRST_PASS_AFTER_MS = 10_000;
-/** The least time between the starts of two passes, milliseconds: a day. */
+/** Minimum interval between the starts of two passes, in milliseconds: one day. */
 const PASS_MS_MIN = 24 * 3600 * 1000;
-/** Without a configured rate, a pass takes at most this long, seconds: 14 days. */
+/** Maximum duration of a pass if no rate is configured, in seconds: 14 days. */
 const PASS_SECONDS_MAX = 14 * 24 * 3600;
 /** Minimum read rate of the scrub, in bytes per second: 86 GB a day. */
 const BYTES_PER_SECOND_MIN = 1_000_000;
-/** How often that rate is computed, milliseconds. */
+/** Interval at which the automatic rate is recomputed, in milliseconds. */
 const RATE_EVERY_MS = 60_000;
 
-/** If the device can't read a sector now, nor after this time, the sector is lost, milliseconds. */
+/** Delay before an unreadable sector is retried, in milliseconds. If the retry fails, the sector counts as lost. */
 const LOST_AFTER_MS = 60_000;
 
-/** What a scrub is made from. */
+/** Dependencies of {@link Scrub}. */
 export interface ScrubParts {
   store: LogStore;
   jobs: BackgroundJobs;
   clock: Clock;
   random: Random;
   logger: Logger;
-  /** 0: no scrub. `undefined`: the rate follows the stored bytes. */
+  /** The read rate. 0 disables the scrub, and `undefined` derives the rate from the amount of stored data. */
   bytesPerSecond: number | undefined;
   isSealed: (target: SegmentTarget) => boolean;
-  /** A corrupt frame was found. The log's `damage` lists it. */
+  /** Called when a corrupt frame is found. The log's `damage` lists the frame. */
   onCorruption: () => void;
 }
 
-/** The counters of the scrub. */
+/** Scrub counters. */
 export interface ScrubProgress {
-  /** Complete passes since the start. */
+  /** Number of passes completed since startup. */
   passes: number;
-  /** Segments that were read in all passes. */
+  /** Number of segments read, across all passes. */
   segments: number;
   bytes: number;
-  /** The present rate. */
+  /** The current read rate. */
   bytesPerSecond: number;
-  /** Segments that the current pass hasn't read yet. 0 between two passes. */
+  /** Number of segments remaining in the current pass. 0 between passes. */
   segmentsLeft: number;
-  /** Segments in which a corrupt frame was found since the start. */
+  /** Number of corrupt segments found since startup. */
   corrupt: number;
-  /**
-   * The node's own logs in which a corrupt frame was found since the start. The node may not start again with this
-   * disk.
-   */
+  /** Number of corrupt internal logs found since startup. The node may be unable to restart from this disk. */
   corruptInternalLogs: number;
 }
 
-/** One per node. */
+/** Runs the scrub passes over the local log store, and owns their rate limit and metrics. */
 export class Scrub {
   readonly #parts: ScrubParts;
   readonly #job: BackgroundJob;
   readonly #stop = new AbortController();
-  /** When the next read may begin. */
+  /** Earliest start time of the next read. */
   #dueMs = -Infinity;
   #nextRateMs = -Infinity;
   readonly #progress: ScrubProgress = {
@@ -106,8 +103,8 @@ export class Scrub {
     this.#progress.bytesPerSecond = parts.bytesPerSecond ?? BYTES_PER_SECOND_MIN;
     this.#job = parts.jobs.register({
       name: "scrub",
-      impact: "corruption on this node's disk is found only when a client reads it",
-      advice: "Check the disk. The next pass begins within a day, or after a restart",
+      impact: "corruption on this node's disk is detected only when a client reads the data",
+      advice: "Check the disk. The next pass starts within a day, or after a restart",
       severity: "note",
       graceMs: 0,
     });
@@ -117,7 +114,7 @@ export class Scrub {
     return { ...this.#progress };
   }
 
-  /** Follows the stored bytes. They take time to count, so this isn't done for each read. */
+  /** Recomputes the automatic rate when it is due. Summing the stored bytes is too slow to do for each read. */
   #updateRate(): void {
     const { bytesPerSecond, clock, store } = this.#parts;
     if (bytesPerSecond !== undefined || clock.nowMs() < this.#nextRateMs) return;
@@ -127,7 +124,7 @@ export class Scrub {
     this.#progress.bytesPerSecond = rate;
   }
 
-  /** Reads until it is stopped. Does nothing if the rate is 0. */
+  /** Starts the scrub, which runs until {@link stop}. Does nothing if the rate is 0. */
   start(): void {
     if (this.#parts.bytesPerSecond !== 0) {
       this.#run().catch((error) => {
@@ -138,10 +135,10 @@ export class Scrub {
 
   stop(): void {
     this.#job.stop();
-    this.#stop.abort(new Error("this node stops"));
+    this.#stop.abort(new Error("the node is shutting down"));
   }
 
-  /** Rejects when it is stopped. */
+  /** Runs passes indefinitely. Rejects when the scrub is stopped. */
   async #run(): Promise<void> {
     const { clock } = this.#parts;
     await this.#wait(FIRST_PASS_AFTER_MS);
@@ -156,9 +153,9 @@ export class Scrub {
     const { random, store } = this.#parts;
     const all = store.list().map(({ name }) => name);
     const isOwn = (name: string) => !isSegmentLogName(name) && replicaOfReplacement(name) === null;
-    for (const name of all.filter(isOwn)) await this.#readOwn(name);
+    for (const name of all.filter(isOwn)) await this.#readInternal(name);
     const names = all.filter(isSegmentLogName);
-    // Begin with another segment each time. Otherwise a node that is often restarted would never reach the last ones.
+    // Start at a random segment. Otherwise a node that restarts often would never reach the last segments.
     const first = names.length > 0 ? random.nextU32() % names.length : 0;
     this.#progress.segmentsLeft = names.length;
     for (const name of [...names.slice(first), ...names.slice(0, first)]) {
@@ -177,33 +174,33 @@ export class Scrub {
     this.#progress.segments++;
     if (corruption === null) return;
     this.#progress.corrupt++;
-    logger.log("warn", "a corrupt frame was found in a segment that nobody read", {
+    logger.log("warn", "scrub found a corrupt frame in a segment", {
       ...target,
       reason: corruption.message,
     });
     onCorruption();
-    await this.#pay(READ_BYTES);
+    await this.#throttle(READ_BYTES);
   }
 
   /**
-   * Reads one of the node's own logs. A corrupt one doesn't stop the node, which has its content in memory. But the
-   * next start reads it from the disk.
+   * Reads an internal log. Corruption does not stop the node, which has the content in memory, but the next startup
+   * reads the log from disk.
    */
-  async #readOwn(name: string): Promise<void> {
+  async #readInternal(name: string): Promise<void> {
     const { logger, store } = this.#parts;
     const log = store.get(name);
     const corruption = log ? await this.#readThrough(log, { canRepair: false }) : null;
     if (corruption === null) return;
     this.#progress.corruptInternalLogs++;
-    logger.log("error", "a corrupt frame was found in this node's own log: replace its disk", {
+    logger.log("error", "scrub found a corrupt frame in an internal log: replace the disk", {
       log: name,
       reason: corruption.message,
     });
   }
 
   /**
-   * Reads a whole log, and returns the corruption that it finds. Stops without a result if the log is trimmed, deleted
-   * or replaced meanwhile.
+   * Reads an entire log. Returns the first corruption error, or `null` if there is none or the log is trimmed, deleted
+   * or replaced during the read.
    */
   async #readThrough(
     log: Log,
@@ -215,7 +212,7 @@ export class Scrub {
         const run = await this.#readSome(log, position, canRepair);
         if (run.count === 0) break;
         position += run.count;
-        await this.#pay(run.bytes.length);
+        await this.#throttle(run.bytes.length);
       }
     } catch (error) {
       if (this.#stop.signal.aborted) throw error;
@@ -225,8 +222,8 @@ export class Scrub {
   }
 
   /**
-   * Reads some records. An unreadable sector is the most common corruption. But a device that was gone for a moment
-   * has lost nothing, so try again later. `canRepair`: then the log notes the damage, so that it is repaired.
+   * Reads one chunk. Unreadable sectors are the most common corruption, but an I/O error may be transient, so the read
+   * is retried once. With `canRepair`, a second failure is recorded in the log's `damage`, which triggers a repair.
    */
   async #readSome(log: Log, position: number, canRepair: boolean): Promise<ReadResult> {
     try {
@@ -238,14 +235,14 @@ export class Scrub {
     }
   }
 
-  /** Waits as long as this many bytes may take. */
-  async #pay(bytes: number): Promise<void> {
+  /** Charges `bytes` to the rate limit, and waits accordingly. */
+  async #throttle(bytes: number): Promise<void> {
     this.#job.progressed();
     this.#progress.bytes += bytes;
     const charged = Math.max(bytes, CHARGED_BYTES_MIN), nowMs = this.#parts.clock.nowMs();
     this.#updateRate();
     const chargedMs = charged / this.#progress.bytesPerSecond * 1000;
-    // The time of the read counts. Otherwise a high rate would never be reached.
+    // Credit the time spent reading. Otherwise a high rate could never be reached.
     this.#dueMs = Math.max(this.#dueMs, nowMs - READ_MS_MAX) + chargedMs;
     await this.#wait(Math.max(0, this.#dueMs - nowMs));
   }

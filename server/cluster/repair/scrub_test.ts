@@ -60,7 +60,7 @@ Deno.test("Scrub reads every sealed segment once a day, within its rate", async 
   assert.equal(scrub.progress.passes, 2);
 });
 
-/** Flips a bit wherever these bytes are in the drive's files. Returns how often that was. */
+/** Flips a bit in each occurrence of these bytes in the drive's files. Returns the number of occurrences. */
 function flip(drive: SimDrive, text: string): number {
   let flipped = 0;
   for (const name of drive.names()) {
@@ -73,7 +73,7 @@ function flip(drive: SimDrive, text: string): number {
   return flipped;
 }
 
-Deno.test("Scrub finds corruption in segments and in the node's own logs, and counts them separately", async () => {
+Deno.test("Scrub finds corruption in segments and in internal logs, and counts them separately", async () => {
   const { clock, drive, store, scrub, corruptions } = await setUp();
   const logs = [
     { log: store.get("segment/t/2")!, text: "in a segment" },
@@ -97,7 +97,7 @@ Deno.test("Scrub finds corruption in segments and in the node's own logs, and co
   scrub.stop();
 });
 
-Deno.test("Scrub takes unreadable sectors for corrupt, unless they can be read a little later", async () => {
+Deno.test("Scrub treats an unreadable sector as corrupt unless a retry succeeds", async () => {
   for (const times of [1, Infinity]) {
     const { clock, drive, store, scrub, corruptions } = await setUp();
     const own = store.create("raft/log");

@@ -1,8 +1,8 @@
 /**
- * Carries out one step of a repair or a move: copies, compares, and changes the replica set in metadata.
+ * Executes one repair or move step: copies the segment, verifies the copy, and updates the replica set in metadata.
  *
- * ⛔ V2. The order is copy, compare, add, and only then drop. Each command names the replica set that its checks relied on
- * (`expectedChanges`).
+ * ⛔ V2. The order is copy, compare, add, and only then drop. Each command is conditional on the version of the replica
+ * set that its checks relied on (`expectedChanges`).
  *
  * @module
  */
@@ -31,15 +31,15 @@ import {
 } from "./repair_plan.ts";
 import type { CopyStep, DropStep, RepairStep } from "./repair_step.ts";
 
-/** Bytes that one call copies at most. Between two calls the step can end. */
+/** Maximum bytes copied per RPC. A step can be cancelled between RPCs. */
 const SLICE_BYTES_MAX = 32 * 1024 * 1024;
-/** One call of a move copies the bytes of this time at its rate, milliseconds. Longer bursts would delay appends. */
+/** Burst size of a move, in milliseconds at its rate limit. Longer bursts would delay appends. */
 const MOVE_SLICE_MS = 50;
-/** A move that waits for its rate checks this often whether it should end, milliseconds. */
-const PAUSE_MS_MAX = 1000;
+/** Interval at which a throttled move checks for cancellation, in milliseconds. */
+const CANCEL_CHECK_MS = 1000;
 /**
- * The longest pause inside a copy, milliseconds. The target deletes a partial copy after 70 s without a call
- * (`unregistered_copies.ts`). At a very low rate, the rest of the time passes after the copy.
+ * Maximum delay between the slices of a copy, in milliseconds. The target deletes a partial copy after 70 s without an
+ * RPC (`unregistered_copies.ts`). At a very low rate, the remaining delay is applied after the copy.
  */
 const SLICE_GAP_MS_MAX = 30_000;
 
@@ -48,38 +48,38 @@ const LOG_TEXTS = {
   move: { level: "debug", one: "segment moved", many: "segments moved" },
 } as const;
 
-/** A copy can't go on until the operator acts. Its source is not at fault. */
+/** A copy cannot continue without operator action. The error is not caused by the source. */
 export class CopyPostponedError extends Error {
   override readonly name = "CopyPostponedError";
 }
 
-/** What repair asks of all replicas, this node's own included. */
+/** The operations that repair invokes on a local or remote replica. */
 export interface RepairLink {
   copySlice: (node: number, target: SegmentTarget, slice: CopySlice) => Promise<CopiedSlice>;
   digest: (node: number, target: SegmentTarget) => Promise<Digest>;
 }
 
-/** What a step runner is made from. */
+/** Dependencies of {@link StepRunner}. */
 export interface StepRunnerParts {
   metadata: Pick<Metadata, "propose" | "state">;
   link: RepairLink;
   view: () => RepairView;
-  /** False once this node has stopped, or no longer leads Raft. */
+  /** False once this node has stopped or is no longer the Raft leader. */
   isActive: () => boolean;
-  /** The rate of moves to a node. 0: it takes none. */
+  /** Returns the rate limit for moves to a node. 0 disables them. */
   moveBytesPerSecond: (node: number) => number;
   clock: Clock;
   logger: Logger;
 }
 
-/** A sealed segment, as it was when a step began. */
+/** The state of a sealed segment at the start of a step. */
 interface Sealed {
   readonly target: SegmentTarget;
   readonly end: number;
   readonly expectedChanges: number;
 }
 
-/** A slice that was copied, and when it began. Its bytes include earlier ones whose pause was cut short. */
+/** A copied slice and its start time. `bytes` includes earlier bytes whose throttling delay was capped. */
 interface TimedSlice {
   readonly bytes: number;
   readonly startMs: number;
@@ -87,13 +87,13 @@ interface TimedSlice {
 
 /** Runs the steps that `Repair` starts, and reserves disk space for their copies. */
 export class StepRunner {
-  /** Since the start. A move also counts as a copy and as a drop. */
+  /** Totals since startup. A move also counts as a copy and as a drop. */
   readonly counts = { copied: 0, dropped: 0, moved: 0, movedBytes: 0 };
   readonly #parts: StepRunnerParts;
   readonly #log: AggregatedLog<keyof typeof LOG_TEXTS>;
-  /** By a node's volume report: the bytes that were copied to the node since then. */
+  /** Bytes copied to a node since its latest volume report, keyed by that report. */
   readonly #unreportedBytes: WeakMap<Volume, number> = new WeakMap();
-  /** The running copies, with the bytes that each has yet to write. */
+  /** Remaining bytes of each running copy. */
   readonly #pendingBytes: Map<CopyStep, number> = new Map();
 
   constructor(parts: StepRunnerParts) {
@@ -106,7 +106,8 @@ export class StepRunner {
   }
 
   /**
-   * Call it in the turn in which the step was planned or checked. Resolves early if the step is no longer wanted.
+   * Runs a step. Call it in the event loop turn that planned or validated the step. Resolves early if the step
+   * becomes obsolete.
    *
    * @param onProgress Called after each slice of a copy.
    */
@@ -115,32 +116,32 @@ export class StepRunner {
     if (step.kind === "drop") return await this.#drop(step, { sealed, digests: new Map() });
     const added = await this.#addCopy(step, { sealed, onProgress }).catch((error) => {
       this.#pendingBytes.delete(step);
-      // The segment was deleted, compacted or released meanwhile. That is no failure of these nodes.
+      // Ignore the error if the segment was deleted, compacted or offloaded meanwhile.
       if (this.#isUnchanged(sealed)) throw error;
       return null;
     });
     this.#pendingBytes.delete(step);
     if (added === null) return;
     const { digests, lastSlice } = added;
-    // ⛔ V2. The digests are evidence only for this log, and only if the addition was the one change since they were taken.
+    // ⛔ V2. The digests are valid only for this log, and only if the addition is the sole change since they were read.
     const afterAdd = { ...sealed, expectedChanges: sealed.expectedChanges + 1 };
     const next = this.#isUnchanged(afterAdd) ? this.#nextStep(step) : null;
     if (next?.kind === "drop") {
-      // ⛔ V2. Ask the target again. If this node was paused before the addition, the target has deleted the copy as
-      // garbage. Otherwise it mostly answers without a second read (`SharedDigests`).
+      // ⛔ V2. Query the target again. If this node was paused before the addition, the target may have
+      // garbage-collected the copy. Otherwise the digest is usually cached (`SharedDigests`).
       digests.set(step.node, await this.#parts.link.digest(step.node, sealed.target));
       await this.#drop(next, { sealed: afterAdd, digests });
     }
     if (!isThrottled(step)) return;
     if (step.kind === "move" && next?.kind === "drop") this.counts.moved++;
-    // Not before the addition: the target keeps a copy that metadata doesn't list only for a limited time.
+    // Throttle only after the addition, because the target keeps an unregistered copy for a limited time.
     const shortUntilMs = lastSlice.startMs + (step.kind === "move" ? SLICE_GAP_MS_MAX : 0);
     const isWanted = () =>
       this.#mayMove(step) && (this.#parts.clock.nowMs() < shortUntilMs || !this.#needsRepair(step));
-    await this.#pause(step, { ...lastSlice, onProgress, isWanted });
+    await this.#throttle(step, { ...lastSlice, onProgress, isWanted });
   }
 
-  /** Copies, compares and adds. `null`: the step is no longer wanted. */
+  /** Copies, compares and adds the replica. Returns `null` if the step became obsolete. */
   async #addCopy(
     step: CopyStep,
     options: { sealed: Sealed; onProgress: () => void },
@@ -152,7 +153,7 @@ export class StepRunner {
     return { digests, lastSlice };
   }
 
-  /** Copies slice by slice. Returns the last slice; `null`: the step is no longer wanted. */
+  /** Copies the segment in slices. Returns the last slice, or `null` if the step became obsolete. */
   async #copy(
     step: CopyStep,
     { onProgress, sealed }: { sealed: Sealed; onProgress: () => void },
@@ -162,7 +163,7 @@ export class StepRunner {
     const isSlow = isThrottled(step);
     if (step.isThrottled && moveBytesPerSecond(node) === 0) {
       throw new CopyPostponedError(
-        `segment.move.bytes.per.second is 0 for node ${node}. Raise it to copy for a higher replication factor`,
+        `segment.move.bytes.per.second is 0 for node ${node}: raise it to apply the higher replication factor`,
       );
     }
     // A slow move must not delay the repair of its segment.
@@ -177,16 +178,16 @@ export class StepRunner {
       const { bytes, position } = await link.copySlice(node, target, { from, end, maxBytes });
       onProgress();
       if (kind === "move") this.counts.movedBytes += bytes;
-      this.#noteCopied(step, bytes);
+      this.#recordCopied(step, bytes);
       const slice = { bytes: debtBytes + bytes, startMs };
       if (position >= end) return slice;
       if (position <= reached) {
-        throw new Error(`the copy on node ${node} went back to ${position} of ${end} records`);
+        throw new Error(`the copy on node ${node} stalled at ${position} of ${end} records`);
       }
       reached = position;
       if (!isSlow) continue;
       const untilMs = clock.nowMs() + SLICE_GAP_MS_MAX, isInGap = () => clock.nowMs() < untilMs;
-      await this.#pause(step, { ...slice, onProgress, isWanted: () => isInGap() && isWanted() });
+      await this.#throttle(step, { ...slice, onProgress, isWanted: () => isInGap() && isWanted() });
       const paidBytes = moveBytesPerSecond(node) * (clock.nowMs() - startMs) / 1000;
       debtBytes = isInGap() ? 0 : Math.max(0, slice.bytes - paidBytes);
     }
@@ -194,7 +195,7 @@ export class StepRunner {
   }
 
   /**
-   * Reserves space for the rest of the copy. Appends need the space below the floor.
+   * Reserves space for the remainder of the copy, leaving the minimum free space for appends.
    *
    * @throws {CopyPostponedError}
    */
@@ -221,7 +222,7 @@ export class StepRunner {
     this.#pendingBytes.set(step, neededBytes);
   }
 
-  #noteCopied(step: CopyStep, bytes: number): void {
+  #recordCopied(step: CopyStep, bytes: number): void {
     const volume = this.#parts.view().topology.volumeOf(step.node);
     if (volume === undefined) return;
     this.#unreportedBytes.set(volume, (this.#unreportedBytes.get(volume) ?? 0) + bytes);
@@ -229,7 +230,7 @@ export class StepRunner {
     if (pending !== undefined) this.#pendingBytes.set(step, Math.max(0, pending - bytes));
   }
 
-  /** Whether the step's segment needs a step that isn't throttled. */
+  /** Whether the step's segment needs an unthrottled repair. */
   #needsRepair(step: CopyStep): boolean {
     if (!this.#parts.metadata.state.partitions.has(step.partition)) return false;
     const next = this.#nextStep(step);
@@ -240,8 +241,8 @@ export class StepRunner {
     return this.#parts.isActive() && this.#parts.moveBytesPerSecond(node) > 0;
   }
 
-  /** Waits until a slice has taken as long as the rate demands. The rate may change meanwhile. */
-  async #pause(
+  /** Waits until the slice conforms to the rate limit, which may change during the wait. */
+  async #throttle(
     { node }: CopyStep,
     slice: TimedSlice & { onProgress: () => void; isWanted: () => boolean },
   ): Promise<void> {
@@ -249,12 +250,12 @@ export class StepRunner {
     while (slice.isWanted()) {
       const leftMs = slice.startMs + 1000 * slice.bytes / moveBytesPerSecond(node) - clock.nowMs();
       if (leftMs < 1) return;
-      await sleep(clock, Math.min(leftMs, PAUSE_MS_MAX));
+      await sleep(clock, Math.min(leftMs, CANCEL_CHECK_MS));
       slice.onProgress();
     }
   }
 
-  /** ⛔ V1. A copy counts only if it equals a second replica. Returns the digests of both, by node. */
+  /** ⛔ V1. Verifies that the copy equals a second replica. Returns both digests, by node. */
   async #compare({ from, node }: CopyStep, { end, target }: Sealed): Promise<Map<number, Digest>> {
     const { link } = this.#parts;
     const [original, copy] = await Promise.all([
@@ -277,14 +278,14 @@ export class StepRunner {
   }
 
   /**
-   * ⛔ Drops a replica only when a majority of all others, and at least one, have the segment whole. V3: A healthy replica
-   * is dropped only when all others have it whole, so moves never lower redundancy.
+   * ⛔ Drops a replica only if a majority of the other replicas, and at least one, are complete. V3: a healthy replica
+   * is dropped only if all others are complete, so moves never reduce redundancy.
    *
-   * Their answers may be outdated when the drop is committed, since this node may have been paused, or may no longer
-   * lead Raft. But `expectedChanges` makes sure that no other repair was committed in between: another Raft leader may
-   * have relied on the very replica that this one drops (spec/DECISIONS.md, 28).
+   * The digests may be stale when the drop commits, because this node may have been paused or lost Raft leadership.
+   * `expectedChanges` ensures that no other repair committed in between. Another Raft leader could otherwise have
+   * relied on the replica that this step drops (docs/internals/replication.md).
    *
-   * @param digests Those that are known already. Further replicas are read only if these are too few.
+   * @param digests The digests already read. More replicas are read only if these are not enough.
    */
   async #drop(
     { isSurplus, keepers, node }: DropStep,
@@ -293,10 +294,10 @@ export class StepRunner {
     const { link, metadata } = this.#parts;
     const { end, expectedChanges, target } = sealed;
     const needed = isSurplus ? keepers.length : majorityOf(keepers.length);
-    const wholeOnes = () =>
+    const completeDigests = () =>
       keepers.flatMap((id) => digests.get(id) ?? []).filter(({ length }) => length === end);
     const errors = new Map<number, string>();
-    if (wholeOnes().length < needed) {
+    if (completeDigests().length < needed) {
       const ask = (id: number) =>
         link.digest(id, target).then(
           (digest) => void digests.set(id, digest),
@@ -304,23 +305,23 @@ export class StepRunner {
         );
       await Promise.all(keepers.filter((id) => !digests.has(id)).map(ask));
     }
-    const whole = wholeOnes();
+    const whole = completeDigests();
     if (whole.length < needed || !whole.every((digest) => isSameDigest(digest, whole[0]!))) {
-      const answers = keepers.map((id) =>
+      const results = keepers.map((id) =>
         `node ${id}: ${
-          digests.has(id) ? describe(digests.get(id)!) : errors.get(id) ?? "not asked"
+          digests.has(id) ? describe(digests.get(id)!) : errors.get(id) ?? "not queried"
         }`
       );
       throw new Error(
-        `node ${node} keeps its replica until ${needed} others have the same ${end} records ` +
-          `(${answers.join("; ")})`,
+        `cannot drop the replica on node ${node} until ${needed} others have the same ${end} records ` +
+          `(${results.join("; ")})`,
       );
     }
     await metadata.propose({ kind: "dropReplica", ...target, node, expectedChanges });
     this.counts.dropped++;
   }
 
-  /** What repair would do with the step's segment now. */
+  /** Returns the step that repair would now plan for the same segment. */
   #nextStep(step: CopyStep): RepairStep | null {
     const { state } = this.#parts.metadata, view = this.#parts.view();
     const partition = state.partitions.get(step.partition)!;
@@ -334,7 +335,7 @@ export class StepRunner {
     return segmentWith(this.#parts.metadata.state, target)?.replicaChanges === expectedChanges;
   }
 
-  /** ⛔ From the same state as the step. So read this before any other node is asked. */
+  /** ⛔ Must read the same metadata state as the step's plan, so call it before any RPC. */
   #sealed(step: RepairStep): Sealed {
     const partition = this.#parts.metadata.state.partitions.get(step.partition)!;
     const segment = segmentOf(partition, step.segment);
@@ -346,5 +347,5 @@ export class StepRunner {
 }
 
 function describe({ checksum, entries, length }: Digest): string {
-  return `${length} records, ${entries} entries, checksum ${checksum.toString(16)}`;
+  return `${length} records, ${entries} messages, checksum ${checksum.toString(16)}`;
 }

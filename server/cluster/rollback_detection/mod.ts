@@ -1,10 +1,10 @@
 /**
- * Recognizes an older copy of a data directory, where node epochs can't (spec/DECISIONS.md, 24). A node that writes
- * increments its rollback counter about once a second: it writes the counter to its disk, and then tells it to the
- * other nodes. If a node's directory has a lower counter than another node remembers, the directory is an older copy.
+ * Detects rolled-back data directories that node epochs cannot detect (docs/internals/replication.md). A node that is
+ * writing increments its rollback counter about once per second. It persists the counter, and then sends it to its
+ * peers. A directory whose counter is lower than the value recorded by a peer has been rolled back.
  *
- * `rollback_counter_log.ts` keeps the counters on disk. `rollback_detector.ts` decides when to write, whom to tell,
- * and what to remember. Uses storage and `rpc/`.
+ * `rollback_counter_log.ts` persists the counters. `rollback_detector.ts` schedules the writes and exchanges the
+ * counters. Uses `storage/` and `server/rpc`.
  *
  * @module
  */

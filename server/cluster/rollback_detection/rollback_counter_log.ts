@@ -1,16 +1,16 @@
 /**
- * The rollback counter of a data directory, and the counters that its node remembers of other nodes. They stand in a
- * log of their own, `marks/N`, so that they are exactly as old as the rest of the store.
+ * Persists the data directory's rollback counter and the counters received from peers. They are stored in a dedicated
+ * log, `marks/N`, so that they are rolled back together with the rest of the log store.
  *
- * The record at position `p` of `marks/N` is counter `N + p + 1`. So the counter is known even if a record can't be
- * read. Each record has all remembered counters of other nodes, so that only the last one matters:
+ * The record at position `p` of `marks/N` represents counter `N + p + 1`, so the counter is known even if the record is
+ * unreadable. Each record contains all peer counters, so only the last record is needed:
  *
  * | bytes | field |
  * | ----- | ----- |
- * | 4 | number of remembered nodes; for each: |
+ * | 4 | number of peers; for each peer: |
  * | 16 | UUID of its incarnation |
- * | 16 | UUID of the node epoch that told the counter |
- * | 8 | the highest counter that it told |
+ * | 16 | UUID of the node epoch that sent the counter |
+ * | 8 | the highest counter received |
  *
  * @module
  */
@@ -25,36 +25,36 @@ import {
 } from "../../../storage/mod.ts";
 
 const LOG_PREFIX = "marks/";
-/** Records of one log. After that a new log is begun, and the old one is deleted. */
+/** Maximum number of records per log. A new log then replaces the old one. */
 const RECORDS_MAX = 1000;
-/** Bytes of one read. The last record is returned whole, however long it is. */
+/** Size of one read, in bytes. A larger record is still returned completely. */
 const READ_BYTES = 4096;
 
-/** A counter that another node told. */
+/** A rollback counter received from a peer. */
 export interface PeerCounter {
-  /** The node epoch that told it. */
+  /** The node epoch that sent the counter. */
   nodeEpoch: string;
   counter: number;
 }
 
-/** By incarnation. */
+/** Peer counters, by incarnation. */
 export type PeerCounters = Map<string, PeerCounter>;
 
-/** One per node. Only one write may run at a time. */
+/** Owns the `marks/` logs. `RollbackDetector` calls it, with at most one write in flight. */
 export class RollbackCounterLog {
   /**
-   * ⛔ The directory's counter when the process began, and never less than what other nodes were told. If the log is
-   * uncertain, its last frame may be missing, and a counter with it. So add one. (Either the frame was cut as torn,
-   * and no node was told of it, or it is corrupt. Both look the same: DECISIONS.md, 17.)
+   * The directory's counter at startup. ⛔ It is never lower than a value sent to peers. An uncertain log may have lost
+   * its last frame, so one is added. That frame was either a torn write, which was never announced, or is corrupt. The
+   * two cases are indistinguishable (docs/internals/storage.md).
    */
   readonly counterAtStart: number;
-  /** The counters of other nodes that it remembered then. */
+  /** The peer counters that were on disk at startup. */
   readonly previousPeerCounters: PeerCounters;
-  /** Appends to the store that were counters. */
+  /** Number of counter appends to the log store. */
   appends = 0;
   readonly #store: LogStore;
   readonly #recordsMax: number;
-  /** The log of the next counter. `null`: a new one is to be created. */
+  /** The log for the next counter. `null` if a new log must be created. */
   #log: Log | null;
   /** Logs that can be deleted when the next counter is durable. */
   #old: Log[];
@@ -72,12 +72,12 @@ export class RollbackCounterLog {
     );
     this.previousPeerCounters = peerCounters;
     const last = logs.at(-1);
-    // A log that was damaged once stays uncertain. Begin a new one.
+    // A log stays uncertain after corruption, so start a new one.
     this.#log = last?.certain ? last : null;
     this.#old = logs.filter((log) => log !== this.#log);
   }
 
-  /** Reads the directory's counter. `recordsMax`: records of one log, for tests. */
+  /** Reads the directory's counters. Tests use `recordsMax` to override the number of records per log. */
   static async open(
     store: LogStore,
     { recordsMax = RECORDS_MAX } = {},
@@ -92,7 +92,7 @@ export class RollbackCounterLog {
   }
 
   /**
-   * Writes the next counter, and the counters of other nodes. ⛔ Resolves when it is durable: only then may it be told.
+   * Writes the next counter and the peer counters. ⛔ Resolves when the counter is durable. Only then may it be sent.
    *
    * @throws {DiskFullError | StoreFailedError}
    */
@@ -116,7 +116,7 @@ function firstCounterOf(log: Log): number {
   return Number(log.name.slice(LOG_PREFIX.length)) + 1;
 }
 
-/** For an empty log, the counter before it. */
+/** Returns the log's last counter. For an empty log, this is the last counter of the previous log. */
 function lastCounterOf(log: Log): number {
   return firstCounterOf(log) + log.endPosition - 1;
 }
@@ -130,8 +130,8 @@ function encode(peerCounters: PeerCounters): Uint8Array {
 }
 
 /**
- * If the last record is corrupt, nothing is remembered. Then an older copy may be let in that should be refused, but
- * no other node is harmed.
+ * Reads the peer counters from the last record, or returns none if it is corrupt. A rolled-back peer may then go
+ * undetected, but no healthy peer is rejected.
  */
 async function readPeerCounters(log: Log): Promise<[string, PeerCounter][]> {
   if (log.endPosition === log.startPosition) return [];

@@ -9,7 +9,7 @@ const NODE = "01234567-89ab-4def-8123-456789abcdef";
 const peerCountersUpTo = (counter: number): PeerCounters =>
   new Map([[NODE, { nodeEpoch: EPOCH, counter }]]);
 
-/** A drive, and what a process finds on it. */
+/** A simulated drive, and the state that a process reads from it. */
 function setUp(seed = 1, options: { recordsMax?: number } = {}) {
   const clock = new SimClock();
   const random = new SeededRandom(seed);
@@ -23,7 +23,7 @@ function setUp(seed = 1, options: { recordsMax?: number } = {}) {
   return { drive, random, settle: <T>(work: Promise<T>) => clock.settle(work), open };
 }
 
-Deno.test("RollbackCounterLog continues after a power loss, and remembers the other nodes' counters", async () => {
+Deno.test("RollbackCounterLog recovers its counter and the peer counters after a power loss", async () => {
   const { drive, settle, open } = setUp();
   const first = await open();
   assert.deepEqual([first.counters.counterAtStart, first.counters.previousPeerCounters.size], [
@@ -42,7 +42,7 @@ Deno.test("RollbackCounterLog continues after a power loss, and remembers the ot
   assert.equal(await settle(second.counters.write(peerCountersUpTo(40))), 4);
 });
 
-Deno.test("RollbackCounterLog deletes old logs after a thousand records, and counts on", async () => {
+Deno.test("RollbackCounterLog deletes old logs after 1,000 records, and keeps counting", async () => {
   const { drive, settle, open } = setUp();
   const { counters, store } = await open();
   for (let counter = 1; counter <= 2500; counter++) {
@@ -57,16 +57,16 @@ Deno.test("RollbackCounterLog deletes old logs after a thousand records, and cou
   ]);
 });
 
-Deno.test("RollbackCounterLog never repeats or lowers a counter, whatever crashes, failed syncs and full disks leave", async () => {
+Deno.test("RollbackCounterLog never repeats or lowers a counter despite crashes, failed syncs and full disks", async () => {
   const failures = new Map<string, number>();
   for (let seed = 1; seed <= 60; seed++) {
     const { drive, settle, open, random } = setUp(seed, { recordsMax: 3 });
-    let told = 0;
+    let reported = 0;
     for (let life = 0; life < 8; life++) {
       const { counters, store } = await open();
       assert.ok(
-        counters.counterAtStart >= told,
-        `seed ${seed}: ${counters.counterAtStart} after ${told} was told`,
+        counters.counterAtStart >= reported,
+        `seed ${seed}: ${counters.counterAtStart} after ${reported} was sent`,
       );
       if (random.chance(0.3)) drive.fail({ op: "sync", code: "Io", after: random.below(6) });
       const fullAfter = random.chance(0.3) ? random.below(8) : -1;
@@ -75,8 +75,8 @@ Deno.test("RollbackCounterLog never repeats or lowers a counter, whatever crashe
         store.get("t")?.append(batchOf(new Uint8Array(random.below(3000)))).catch(() => {});
         try {
           const counter = await settle(counters.write(peerCountersUpTo(n)));
-          assert.ok(counter > told, `seed ${seed}: ${counter} after ${told}`);
-          told = counter;
+          assert.ok(counter > reported, `seed ${seed}: ${counter} after ${reported}`);
+          reported = counter;
         } catch (error) {
           const { name } = error as Error;
           if (name === "AssertionError") throw error;

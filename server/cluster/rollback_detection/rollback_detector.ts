@@ -1,5 +1,5 @@
 /**
- * Writes this node's rollback counter, tells it to the other nodes, and remembers theirs.
+ * Writes this node's rollback counter, sends it to the peers, and records their counters.
  *
  * @module
  */
@@ -19,28 +19,28 @@ import {
 import { type PeerCounters, RollbackCounterLog } from "./rollback_counter_log.ts";
 
 /**
- * How often a node that writes increments its counter, milliseconds. An older copy that lacks less than that may not
- * be recognized.
+ * Interval at which a node that is writing increments its counter, in milliseconds. A rollback by less than this may go
+ * undetected.
  */
 export const COUNTER_EVERY_MS = 1000;
-/** How often a node that writes nothing itself saves the counters of other nodes, milliseconds. */
+/** Interval at which an idle node persists the peer counters, in milliseconds. */
 const SAVE_EVERY_MS = 10_000;
-/** How long to wait after a counter found no room, milliseconds. Each attempt costs a full disk more than a counter. */
+/** Backoff after a write fails on a full disk, in milliseconds. A failed attempt uses more space than a counter. */
 const RETRY_MS = 10_000;
 
 /** The message is the sender's highest durable counter. */
 const ROLLBACK_RPC = defineService("rollback", { counter: oneWay({ request: binary(u64) }) });
 
-/** What the detector needs to write and tell counters. */
+/** Dependencies of {@link RollbackDetector.start}. */
 export interface RollbackDetectorParts {
   clock: Clock;
   jobs: BackgroundJobs;
   peers: Pick<Peers, "nodeIds" | "helloOf" | "send">;
-  /** Whether the incarnation was removed from the cluster. Then it never returns. */
+  /** Whether the incarnation was removed from the cluster, which is permanent. */
   isRemoved: (incarnation: string) => boolean;
 }
 
-/** One per process. It remembers the counters of others from the beginning, and tells its own once it is started. */
+/** Owns the rollback counters. It records peer counters from the beginning, and sends its own after {@link start}. */
 export class RollbackDetector {
   readonly endpoints: Endpoints = serve(ROLLBACK_RPC, {
     counter: (counter, caller) => this.recordPeerCounter(caller, counter),
@@ -48,20 +48,20 @@ export class RollbackDetector {
   readonly #store: LogStore;
   readonly #log: RollbackCounterLog;
   readonly #peerCounters: PeerCounters;
-  /** A counter of another node is not on disk yet. */
-  #hasNews = false;
+  /** Whether a peer counter has changed since the last write. */
+  #hasUnsaved = false;
   #savedMs = -Infinity;
   #parts: RollbackDetectorParts | null = null;
   #job!: BackgroundJob;
   #timer: Timer | null = null;
   #isChecking = false;
-  /** How long to wait until the next check, milliseconds. */
-  #pauseMs = COUNTER_EVERY_MS;
-  /** The highest durable counter of this node epoch. 0: none yet. */
+  /** Delay until the next check, in milliseconds. */
+  #delayMs = COUNTER_EVERY_MS;
+  /** The highest durable counter of this node epoch, or 0 before the first write. */
   #durable = 0;
   /** The counter that was last sent on each connection. */
   readonly #sent: WeakMap<Hello, number> = new WeakMap();
-  /** Appends to the store that were not counters: at the last check, and those that a durable counter covers. */
+  /** Number of other appends to the log store: at the last check, and covered by a durable counter. */
   #seen = 0;
   #covered = 0;
 
@@ -76,24 +76,24 @@ export class RollbackDetector {
     return new RollbackDetector(store, await RollbackCounterLog.open(store));
   }
 
-  /** The directory's counter when the process began. Handshakes contain it. */
+  /** The directory's counter at startup. It is sent in handshakes. */
   get counterAtStart(): number {
     return this.#log.counterAtStart;
   }
 
-  /** Another node told its counter, which is durable there. */
+  /** Records a durable counter received from a peer. */
   recordPeerCounter(
     { incarnation, nodeEpoch }: Pick<Hello, "incarnation" | "nodeEpoch">,
     counter: number,
   ): void {
     if (counter <= (this.#peerCounters.get(incarnation)?.counter ?? 0)) return;
     this.#peerCounters.set(incarnation, { nodeEpoch, counter });
-    this.#hasNews = true;
+    this.#hasUnsaved = true;
   }
 
   /**
-   * Whether a node has an older copy of its directory: the directory's counter is lower than one that an earlier node
-   * epoch has told. (Counters of this same node epoch are newer than its handshake.)
+   * Whether a peer's data directory was rolled back: its counter is lower than one sent by an earlier node epoch.
+   * Counters from the same node epoch are ignored, because they are newer than its handshake.
    */
   isRolledBackCopy({ incarnation, nodeEpoch, rollbackCounter }: Hello): boolean {
     const known = this.#peerCounters.get(incarnation);
@@ -102,14 +102,14 @@ export class RollbackDetector {
   }
 
   /**
-   * Begins to write counters. ⛔ Call it only after the cluster has registered this node epoch. Otherwise a copy that
-   * is started beside its original would make the original look old.
+   * Starts writing counters. ⛔ Call it only after the cluster has registered this node epoch. Otherwise a copy that
+   * runs alongside the original directory would make the original appear rolled back.
    */
   start(parts: RollbackDetectorParts): void {
     this.#parts = parts;
     this.#job = parts.jobs.register({
       name: "rollback-counter",
-      impact: "an older copy of this node's disk may not be detected",
+      impact: "a rollback of this node's data directory may go undetected",
       advice: "Free space on the node's disk",
       severity: "note",
     });
@@ -122,11 +122,11 @@ export class RollbackDetector {
     this.#timer = null;
   }
 
-  /** The nodes changed. A node that is alone needs no counters. */
+  /** Handles a membership change. A node without peers writes no counters. */
   nodesChanged(): void {
     if (this.#parts === null || this.#timer !== null || this.#isChecking) return;
     if (this.#parts.peers.nodeIds().length === 0) return this.#job.reset();
-    this.#timer = this.#parts.clock.after(this.#pauseMs, () => {
+    this.#timer = this.#parts.clock.after(this.#delayMs, () => {
       this.#timer = null;
       this.#writeAndSend(this.#parts!);
     });
@@ -134,33 +134,33 @@ export class RollbackDetector {
 
   async #writeAndSend(parts: RollbackDetectorParts): Promise<void> {
     this.#isChecking = true;
-    this.#pauseMs = COUNTER_EVERY_MS;
+    this.#delayMs = COUNTER_EVERY_MS;
     try {
       await this.#job.track(this.#maybeWrite(parts));
       if (this.#parts !== null) this.#sendToPeers(parts);
     } catch {
-      // Usually the disk is full. A store that has failed reports that itself.
-      this.#pauseMs = RETRY_MS;
+      // The usual cause is a full disk. A failed log store reports its own error.
+      this.#delayMs = RETRY_MS;
     }
     this.#isChecking = false;
     if (this.#store.failure === null) this.nodesChanged();
   }
 
   /**
-   * ⛔ A counter covers what was durable before it was written. Appends since the previous check may be in the same
-   * commit cycle as the counter, and then a copy may have the counter without them. So they need another counter, a
-   * second later. Counters themselves don't count as appends, and neither do the saved counters of others. Otherwise
-   * nodes would keep each other awake.
+   * Writes a counter if one is due. ⛔ A counter covers only what was durable before it was written. Recent appends
+   * may share a commit cycle with the counter, so a copy of the directory could contain the counter without them. They
+   * need another counter one second later. Counter writes do not count as appends, including those that save peer
+   * counters. Otherwise idle nodes would trigger each other's writes indefinitely.
    */
   async #maybeWrite({ clock, isRemoved }: RollbackDetectorParts): Promise<void> {
     const before = this.#seen;
     const accepted = this.#seen = this.#store.stats.appends - this.#log.appends;
     const isDue = accepted !== this.#covered;
-    if (!isDue && !(this.#hasNews && clock.nowMs() - this.#savedMs >= SAVE_EVERY_MS)) return;
+    if (!isDue && !(this.#hasUnsaved && clock.nowMs() - this.#savedMs >= SAVE_EVERY_MS)) return;
     for (const incarnation of this.#peerCounters.keys()) {
       if (isRemoved(incarnation)) this.#peerCounters.delete(incarnation);
     }
-    this.#hasNews = false;
+    this.#hasUnsaved = false;
     try {
       const counter = await this.#log.write(this.#peerCounters);
       this.#savedMs = clock.nowMs();
@@ -169,15 +169,12 @@ export class RollbackDetector {
       this.#covered = before;
     } catch (error) {
       this.#seen = before;
-      this.#hasNews = true;
+      this.#hasUnsaved = true;
       throw error;
     }
   }
 
-  /**
-   * Sends the counter to the nodes that don't have the last one, because they were disconnected or their queue was
-   * full.
-   */
+  /** Sends the latest counter to each peer that lacks it, including after a reconnect or a full send queue. */
   #sendToPeers({ peers }: RollbackDetectorParts): void {
     if (this.#durable === 0) return;
     for (const id of peers.nodeIds()) {

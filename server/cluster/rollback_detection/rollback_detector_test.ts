@@ -18,7 +18,7 @@ function helloOf(id: number, nodeEpoch: number, rollbackCounter: number): Hello 
     forNode: 0,
     hasPacketMac: true,
     claim: { kind: 0, endS: 0 },
-    isProved: true,
+    isAuthenticated: true,
     nodeId: id,
     clusterId: epochOf(0),
     incarnation: `${id}1234567-89ab-4def-8123-456789abcdef`,
@@ -30,7 +30,7 @@ function helloOf(id: number, nodeEpoch: number, rollbackCounter: number): Hello 
   };
 }
 
-/** Nodes that tell each other their counters, except those that are down. */
+/** Nodes that exchange their counters unless they are down. */
 class Nodes {
   readonly clock = new SimClock();
   readonly #random = new SeededRandom(1);
@@ -39,7 +39,7 @@ class Nodes {
   readonly logs: Log[] = [];
   readonly epochs: number[] = [];
   /** Counters that were sent. */
-  told = 0;
+  reported = 0;
 
   constructor(size: number) {
     for (let id = 0; id < size; id++) {
@@ -73,7 +73,7 @@ class Nodes {
           return hellos.get(other);
         },
         send: (other, _method, body) => {
-          this.told++;
+          this.reported++;
           this.detectors[other]?.endpoints.counter?.dispatch(body, own);
           return true;
         },
@@ -95,7 +95,7 @@ class Nodes {
     await this.clock.settle(this.logs[id]!.append(batchOf(new Uint8Array(10))));
   }
 
-  /** Copies the node's drive. Returns a function that puts the copy back. */
+  /** Snapshots the node's drive. Returns a function that rolls back to the snapshot. */
   copy(id: number): () => void {
     const drive = this.drives[id]!;
     const files = drive.names().map((name) => [name, drive.copyFile(name)] as const);
@@ -105,13 +105,13 @@ class Nodes {
     };
   }
 
-  /** Whether `by` takes the directory of `id` for an older copy. */
+  /** Whether node `by` considers the directory of node `id` rolled back. */
   isRefused(id: number, by: number): boolean {
     return this.detectors[by]!.isRolledBackCopy(this.hello(id));
   }
 }
 
-Deno.test("RollbackDetector recognizes a directory that lacks one write, even after restarts of other nodes", async () => {
+Deno.test("RollbackDetector detects a directory that lacks one write, even after its peers restart", async () => {
   const nodes = new Nodes(3);
   for (const id of [0, 1, 2]) await nodes.start(id);
   await nodes.write(0);
@@ -128,7 +128,7 @@ Deno.test("RollbackDetector recognizes a directory that lacks one write, even af
   assert.deepEqual([nodes.isRefused(0, 1), nodes.isRefused(0, 2)], [true, true]);
 });
 
-Deno.test("RollbackDetector accepts a node that reconnects, but no older copy", async () => {
+Deno.test("RollbackDetector accepts a reconnecting node, but not a rolled-back directory", async () => {
   const nodes = new Nodes(2);
   for (const id of [0, 1]) await nodes.start(id);
   await nodes.write(0);
@@ -141,7 +141,7 @@ Deno.test("RollbackDetector accepts a node that reconnects, but no older copy", 
   assert.equal(nodes.detectors[1]!.isRolledBackCopy(helloOf(0, 2, 0)), true);
 });
 
-Deno.test("RollbackDetector writes and sends nothing while nothing else is written", async () => {
+Deno.test("RollbackDetector writes and sends nothing while the cluster is idle", async () => {
   const nodes = new Nodes(3);
   for (const id of [0, 1, 2]) await nodes.start(id);
   for (const id of [0, 1, 2]) await nodes.write(id);
@@ -151,10 +151,10 @@ Deno.test("RollbackDetector writes and sends nothing while nothing else is writt
       (drive) => drive.names().map((name) => drive.copyFile(name)),
     );
   const before = contents();
-  const { told } = nodes;
-  assert.ok(told > 0);
+  const { reported } = nodes;
+  assert.ok(reported > 0);
   await nodes.clock.runFor(HOUR_MS);
-  assert.equal(nodes.told, told);
+  assert.equal(nodes.reported, reported);
   assert.deepEqual(contents(), before);
 });
 

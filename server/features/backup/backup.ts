@@ -1,6 +1,6 @@
 /**
- * A node's part in the backup. Each node answers questions and uploads. Raft's leader appoints the planner: itself, or the next
- * node if that doesn't reach the bucket.
+ * The backup service on one node. Every node serves offset surveys and uploads. The Raft leader appoints the backup
+ * planner: itself, or the next node if the current planner cannot reach the bucket.
  *
  * @module
  */
@@ -30,21 +30,21 @@ import { writerOf } from "./names.ts";
 import { Planner } from "./planner.ts";
 import { Uploader } from "./uploader.ts";
 
-/** How often Raft's leader calls the nodes, if rounds aren't more frequent, milliseconds. */
+/** Maximum interval at which the Raft leader renews the planner's appointment, in milliseconds. */
 const APPOINT_MS = 2000;
-/** A planner stops when it wasn't appointed again for so long, milliseconds. */
+/** Time after which a planner stops if its appointment is not renewed, in milliseconds. */
 const PLANNER_TERM_MS = 15_000;
 
-/** A backlog is read so fast at most, unless clients append more than half of that. */
+/** Maximum read rate for a backlog. It is raised to twice the append rate if that is higher. */
 const BYTES_PER_SECOND_MAX = 100_000_000;
 
-/** The defaults of `bounds`. */
+/** Default values of `BackupParts.bounds`. */
 export const BUCKET_BOUNDS: Readonly<BucketBounds> = {
   cycleMsMax: 3_600_000,
   sweepEveryMs: 86_400_000,
   silentMs: 60_000,
   pieceBytes: 15 * 1024 * 1024,
-  // With its index it is still one request to S3, whose parts have 16 MiB.
+  // The object and its index fit into one S3 part of 16 MiB, so the upload is a single request.
   sharedBytes: 15 * 1024 * 1024,
   blockBytes: BLOCK_BYTES,
   sealedUploadsMax: 50_000,
@@ -53,9 +53,9 @@ export const BUCKET_BOUNDS: Readonly<BucketBounds> = {
   manifestSegmentsMax: MANIFEST_SEGMENTS_MAX,
 };
 
-/** The backup is late after five minutes, or after five backup cycles if those are longer. */
+/** Backup lag threshold: five minutes or five backup cycles, whichever is longer. */
 const BACKUP_LAG_MS_MAX = 300_000;
-const BEHIND_CYCLES_MAX = 5;
+const LAG_CYCLES_MAX = 5;
 
 const UNKNOWN: Omit<PlannerStatus, "backupLagMs" | "unverifiedMs"> = {
   restorePointMs: null,
@@ -66,7 +66,7 @@ const UNKNOWN: Omit<PlannerStatus, "backupLagMs" | "unverifiedMs"> = {
   sweepError: null,
 };
 
-/** What the backup is made from. */
+/** Dependencies of {@link Backup}. */
 export interface BackupParts
   extends Omit<BackupContext, keyof BucketBounds | keyof BucketConfig | "call" | "writer"> {
   config: BucketConfig;
@@ -79,47 +79,47 @@ export interface BackupParts
   isDiskFull: () => boolean;
 }
 
-/** One per node that has a bucket. */
+/** Owns the node's uploader, the backup status and, if appointed, the planner. Exists only on nodes with a bucket. */
 export class Backup {
   readonly endpoints: Endpoints;
   readonly #parts: BackupParts;
   readonly #context: BackupContext;
   readonly #stop = new AbortController();
   readonly #uploader: Uploader;
-  /** When this node started, or the backup moved. */
+  /** Time at which this node started or the backup moved to another folder. */
   #startedMs: number;
   #timer: Timer | null = null;
   #planning: { planner: Planner; tenure: string; end: Timer | null } | null = null;
-  /** On Raft's leader: whom it has appointed, and how many before. */
+  /** On the Raft leader: the current planner, and the number of earlier appointments in this term. */
   #appointed = { node: 0, term: 0, count: 0, sweepsAtOnce: false };
   #wasUnshared = false;
   #status = UNKNOWN;
-  /** By this node's clock: the bucket has all that was acknowledged before. */
+  /** Local time before which all acknowledged messages are in the bucket. */
   #currentMs: number | null = null;
-  /** By this node's clock: when the last verification without damage began. */
+  /** Local start time of the last verification that found no corruption. */
   #verifiedMs: number | null = null;
-  /** The folder that the status is about. */
+  /** The backup folder that the status describes. */
   #folder: string | null = null;
-  /** Logs that are gone, and stay until the end of the round. `null`: there is no round. */
-  #withheld: { names: Set<string>; end: Timer } | null = null;
-  /** Those of earlier rounds, until they are deleted. */
-  readonly #released: Set<string> = new Set();
+  /** Obsolete logs whose deletion is deferred until the backup cycle ends. `null` between cycles. */
+  #deferredDeletes: { names: Set<string>; end: Timer } | null = null;
+  /** Logs from earlier cycles whose deferred deletion is in progress. */
+  readonly #pendingDeletes: Set<string> = new Set();
   readonly metrics: Metrics = [
     defineRowMetrics({ rows: () => [this.status] }, {
       walrus_backup_lag_seconds: gauge(
-        "The bucket has all records that were acknowledged more than this time ago.",
+        "Backup lag. The bucket contains all messages acknowledged longer ago than this.",
         (status) => status.backupLagMs / 1000,
       ),
       walrus_backup_lag_threshold_seconds: gauge(
         "Backup lag above which `walrus cli check` warns.",
-        (status) => status.behindMsMax / 1000,
+        (status) => status.lagThresholdMs / 1000,
       ),
       walrus_backup_pending_bytes: gauge(
-        "Bytes that the running backup cycle has yet to upload.",
+        "Bytes remaining to upload in the current backup cycle.",
         (status) => status.pendingBytes,
       ),
       walrus_backup_verification_age_seconds: gauge(
-        "Time since the last successful verification of the backup, or since the node's start.",
+        "Time since the last successful backup verification, or since the node started.",
         (status) => status.unverifiedMs / 1000,
       ),
       walrus_backup_restore_point_corrupt: gauge(
@@ -131,11 +131,11 @@ export class Backup {
         (status) => status.isCopy,
       ),
       walrus_backup_stale_partitions: gauge(
-        "Partitions whose newest records the latest restore point lacks, up to 10.",
+        "Partitions whose newest messages are missing from the latest restore point, up to 10.",
         (status) => status.silent.length,
       ),
       walrus_bucket_missing_objects: gauge(
-        "Objects that are missing or archived, and have no copy on a disk, up to 10.",
+        "Objects that are missing or archived and have no local replica, up to 10.",
         (status) => status.missing.length,
       ),
     }),
@@ -166,13 +166,13 @@ export class Backup {
   }
 
   stop(): void {
-    this.#stop.abort(new RejectedError("this node stops"));
+    this.#stop.abort(new RejectedError("the node is shutting down"));
     this.#timer?.cancel();
-    this.#withheld?.end.cancel();
+    this.#deferredDeletes?.end.cancel();
     this.#endPlanning();
   }
 
-  /** As metadata has it, and as Raft's leader has told it last. */
+  /** The backup status, from metadata and from the Raft leader's latest report. */
   get status(): BackupStatus {
     const folder = this.#followFolder(), { clock, metadata } = this.#context;
     const { conflict, damage, missing } = metadata.state.backup;
@@ -181,7 +181,7 @@ export class Backup {
       ...this.#status,
       folder,
       backupLagMs: ageOf(this.#currentMs),
-      behindMsMax: Math.max(BACKUP_LAG_MS_MAX, BEHIND_CYCLES_MAX * this.#context.everyMs),
+      lagThresholdMs: Math.max(BACKUP_LAG_MS_MAX, LAG_CYCLES_MAX * this.#context.everyMs),
       error: conflict ?? this.#status.error,
       isCopy: conflict !== null,
       damage,
@@ -193,7 +193,7 @@ export class Backup {
     };
   }
 
-  /** Returns the backup's folder. If the backup has moved, this forgets all about the old folder. */
+  /** Returns the current backup folder. Resets the status and stops the planner if the folder has changed. */
   #followFolder(): string {
     const folder = backupFolderOf(this.#context.metadata.state, this.#context.clusterId);
     if (folder === this.#folder) return folder;
@@ -205,38 +205,38 @@ export class Backup {
     return folder;
   }
 
-  /** For compaction: see {@link uploadNewLog}. */
+  /** Uploads a compacted segment. See {@link uploadNewLog}. */
   uploadNewLog(log: NewLogUpload): Promise<StoredObject> {
     const context = { ...this.#context, folder: this.#followFolder() };
     return uploadNewLog(context, { ...log, signal: this.#stop.signal });
   }
 
-  /** Whether a log that is gone stays for the round in progress. Clients need the room more than the backup does. */
+  /** Defers an obsolete log's deletion until the cycle ends, unless the disk is full. Returns whether it did. */
   isDeleteDeferred(name: string): boolean {
-    if (this.#released.has(name) || this.#parts.isDiskFull()) return false;
-    return this.#withheld?.names.add(name) !== undefined;
+    if (this.#pendingDeletes.has(name) || this.#parts.isDiskFull()) return false;
+    return this.#deferredDeletes?.names.add(name) !== undefined;
   }
 
-  /** Writes an object for the planner. */
+  /** Uploads one object at the planner's request. */
   upload(job: UploadJob): Promise<UploadResult> {
     const max = Math.max(BYTES_PER_SECOND_MAX, 2 * this.#parts.meter.peakBytesPerSecond);
-    const pace = { ...job.pace, bytesPerSecond: Math.min(job.pace.bytesPerSecond, max) };
-    return this.#uploader.upload({ ...job, pace });
+    const rateLimit = { ...job.rateLimit, bytesPerSecond: Math.min(job.rateLimit.bytesPerSecond, max) };
+    return this.#uploader.upload({ ...job, rateLimit });
   }
 
-  /** See `BACKUP_RPC`. */
-  withhold(ms: number): null {
+  /** Performs the deferred deletions, and defers new ones for `ms` milliseconds. See `BACKUP_RPC`. */
+  deferDeletes(ms: number): null {
     const { clock, segments } = this.#parts;
-    const names = [...this.#withheld?.names ?? []];
-    this.#withheld?.end.cancel();
+    const names = [...this.#deferredDeletes?.names ?? []];
+    this.#deferredDeletes?.end.cancel();
     if (this.#stop.signal.aborted) return null;
-    this.#withheld = ms > 0
-      ? { names: new Set(), end: clock.after(ms, () => this.withhold(0)) }
+    this.#deferredDeletes = ms > 0
+      ? { names: new Set(), end: clock.after(ms, () => this.deferDeletes(0)) }
       : null;
     if (names.length === 0) return null;
-    for (const name of names) this.#released.add(name);
+    for (const name of names) this.#pendingDeletes.add(name);
     segments.replicas.segmentsRemoved(null)
-      .then(() => names.forEach((name) => this.#released.delete(name)));
+      .then(() => names.forEach((name) => this.#pendingDeletes.delete(name)));
     return null;
   }
 
@@ -250,7 +250,7 @@ export class Backup {
     const folder = this.#followFolder();
     const ageOf = (ms: number | null) => ms === null ? null : clock.nowMs() - ms;
     const ages = { backupLagMs: ageOf(this.#currentMs), unverifiedMs: ageOf(this.#verifiedMs) };
-    const told = {
+    const appointment = {
       planner: node,
       tenure: `${term} ${count}`,
       folder,
@@ -259,19 +259,19 @@ export class Backup {
       sweepsAtOnce,
     };
     const nodes = [...metadata.state.nodes.keys()].filter(isLive);
-    const replies = await Promise.all(
-      nodes.map((id) => call(id, "appoint", told).catch(() => null)),
+    const responses = await Promise.all(
+      nodes.map((id) => call(id, "appoint", appointment).catch(() => null)),
     );
     if (folder !== this.#followFolder()) return;
-    const planned = replies[nodes.indexOf(node)]?.planned;
+    const planned = responses[nodes.indexOf(node)]?.planned;
     if (planned) {
       const { isNetworkIsolated: _, ...status } = planned;
-      // A new planner knows less than the last one did.
+      // A new planner has no status yet, so keep that of the previous one.
       const isNew = status.backupLagMs === null && status.error === null;
-      this.#learn(isNew ? { ...told.status, pendingBytes: status.pendingBytes } : status);
+      this.#updateStatus(isNew ? { ...appointment.status, pendingBytes: status.pendingBytes } : status);
     }
-    const isUnshared = replies.some((reply) => reply?.isUnshared);
-    // ⛔ What went to another bucket is missing in this one. A new planner verifies the backup, and repairs it.
+    const isUnshared = responses.some((response) => response?.isUnshared);
+    // ⛔ Objects uploaded to a different bucket are missing here. A new planner verifies and repairs the backup.
     if (this.#wasUnshared && !isUnshared) {
       this.#appointed = { node, term, count: count + 1, sweepsAtOnce: true };
     }
@@ -281,7 +281,7 @@ export class Backup {
     if (next !== node) this.#appointed = { ...this.#appointed, node: next, count: count + 1 };
   }
 
-  #learn({ backupLagMs, unverifiedMs, ...status }: PlannerStatus): void {
+  #updateStatus({ backupLagMs, unverifiedMs, ...status }: PlannerStatus): void {
     if (unverifiedMs !== null) this.#verifiedMs = this.#context.clock.nowMs() - unverifiedMs;
     this.#status = {
       ...status,
@@ -292,15 +292,15 @@ export class Backup {
     this.#currentMs = Math.max(this.#currentMs ?? -Infinity, currentMs);
   }
 
-  /** Starts, keeps or ends this node's planner. */
-  onAppoint(told: Appointment): AppointmentResponse {
-    const { planner, status, sweepsAtOnce, tenure, wasUnshared } = told;
+  /** Handles an appointment by starting, renewing or stopping this node's planner. */
+  onAppoint(appointment: Appointment): AppointmentResponse {
+    const { planner, status, sweepsAtOnce, tenure, wasUnshared } = appointment;
     const { clock, nodeId, raft } = this.#parts, uploader = this.#uploader;
     const folder = this.#followFolder();
-    if (!raft.isLeader && told.folder === folder) this.#learn(status);
+    if (!raft.isLeader && appointment.folder === folder) this.#updateStatus(status);
     this.#wasUnshared = wasUnshared;
     const isUnshared = this.#parts.unseenNodes().length > 0;
-    const isAppointed = planner === nodeId && told.folder === folder && !this.#stop.signal.aborted;
+    const isAppointed = planner === nodeId && appointment.folder === folder && !this.#stop.signal.aborted;
     if (!isAppointed || this.#planning?.tenure !== tenure) this.#endPlanning();
     if (!isAppointed) return { isUnshared, planned: null };
     const planning = this.#planning ??= {

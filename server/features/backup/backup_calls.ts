@@ -1,5 +1,5 @@
 /**
- * What the nodes ask each other for the backup.
+ * The backup's RPCs between nodes, and the types that its components share.
  *
  * @module
  */
@@ -30,43 +30,43 @@ import type { SegmentHeader } from "./data_object.ts";
 import type { SegmentId } from "./names.ts";
 import type { ObjectBuilder } from "./object_builder.ts";
 
-/** For the pace, a range counts as so many bytes more: finding and reading even a short one takes a tenth of a millisecond. */
+/** Fixed cost of a range for rate limiting, in bytes. Locating and reading even a small range takes 0.1 ms. */
 export const RANGE_COST_BYTES = 16 * 1024;
 
-/** How the backup is doing. All nodes know it. */
+/** The status of the backup. It is available on every node. */
 export interface BackupStatus {
   /**
-   * The age of the newest moment, or of the last round that found nothing new. One that went on without some uploads doesn't
-   * count. Without any: how long the node has run.
+   * Age of the latest restore point, or of the last cycle that found no new data. Restore points that omit failed
+   * uploads do not count. Before the first one, this is the node's uptime.
    */
   backupLagMs: number;
-  /** Above this lag, the backup is late. */
-  behindMsMax: number;
-  /** The time of the newest moment, by the bucket's clock; `null`: none is known. */
+  /** The lag threshold above which `check` reports the backup. */
+  lagThresholdMs: number;
+  /** Time of the latest restore point, by the bucket's clock. `null` if unknown. */
   restorePointMs: number | null;
-  /** About what the present round has yet to upload. */
+  /** Estimated bytes remaining to upload in the current cycle. */
   pendingBytes: number;
-  /** Why the last round has left no moment; `null`: it has. */
+  /** The error of the last backup cycle, or `null` if it succeeded. */
   error: string | null;
-  /** Another cluster with this id uses the folder, so the backup has stopped. `error` has the evidence. */
+  /** Whether the backup has stopped because another cluster with the same id uses the folder. See `error`. */
   isCopy: boolean;
-  /** The first partitions that the newest moment is without. */
+  /** The first few partitions that are stale in the latest restore point. */
   silent: string[];
-  /** The first objects that are missing or archived, and can't be uploaded again. A manifest has its offsets. */
+  /** The first few missing or archived objects that cannot be uploaded again. A manifest is listed with its offsets. */
   missing: string[];
-  /** Why the last sweep failed; `null`: it didn't. */
+  /** The error of the last sweep, or `null` if it succeeded. */
   sweepError: string | null;
   /** The folder that the backup is written to. */
   folder: string;
-  /** Why the newest restore point can't be restored until the cluster has repaired it; `null`: no damage is known. */
+  /** Why the latest restore point is unusable until the cluster repairs it. `null` if no corruption is known. */
   damage: string | null;
-  /** Time since the last verification that found no damage, or else since the node's start. */
+  /** Time since the last successful verification, or since the node started if there was none. */
   unverifiedMs: number;
-  /** Whether this node has heard of such a verification. */
+  /** Whether this node has learned of a successful verification. */
   isVerified: boolean;
 }
 
-/** What the planner knows of it, and metadata doesn't. Times are `null` if they aren't known. */
+/** The part of the status that the planner tracks outside metadata. Unknown times are `null`. */
 export interface PlannerStatus extends
   Pick<
     BackupStatus,
@@ -76,74 +76,74 @@ export interface PlannerStatus extends
   unverifiedMs: number | null;
 }
 
-/** A committed end of a segment's log. */
+/** The committed end of a segment's log. */
 export interface LogEnd {
   readonly position: number;
   readonly offset: number;
-  /** Of payloads. */
+  /** Payload bytes up to this position. */
   readonly bytes: number;
 }
 
-/** The records between two positions of a log. ⛔ They are committed. */
+/** The records between two positions of a log. ⛔ All of them are committed. */
 export interface LogRange extends SegmentId {
   readonly from: number;
   readonly to: number;
 }
 
-/** One object to write. Only `minutes` and `days` have several ranges. */
+/** A request to upload one object. Only `minutes` and `days` objects have more than one range. */
 export interface UploadJob {
-  /** The planner has claimed it. The metadata of the node that uploads may be older. */
+  /** The folder that the planner has claimed. It is explicit because the uploader's metadata may be stale. */
   readonly folder: string;
   readonly object:
-    /** `isRepair`: an earlier object was found missing or damaged. An existing one counts only if all its blocks are intact. */
+    /** `isRepair`: an earlier upload is missing or corrupt, so an existing object is reused only if fully intact. */
     | { kind: "segment"; header: SegmentHeader; isRepair?: boolean }
     | { kind: "piece" }
     | { kind: "minutes" | "days"; timeMs: number };
   readonly ranges: readonly LogRange[];
-  /** All jobs with this key read so fast together. */
-  readonly pace: { key: string; bytesPerSecond: number };
+  /** Read rate limit, shared by all jobs with the same key. */
+  readonly rateLimit: { key: string; bytesPerSecond: number };
 }
 
-/** The object is in the bucket, with all ranges but those that failed. If that is its only one, there is no object. */
+/** The result of an upload. Failed ranges are omitted. If the only range fails, no object is written. */
 export interface UploadResult {
   readonly name: string;
-  /** Of a segment's object: see `SegmentInfo.sha256`. */
+  /** Set for a segment object. See `SegmentInfo.sha256`. */
   readonly sha256: string | null;
-  readonly failures: { range: number; isDamaged: boolean; reason: string }[];
+  readonly failures: { range: number; isCorrupt: boolean; reason: string }[];
 }
 
-/** From Raft's leader: who plans, since when, and how the backup is doing. */
+/** The Raft leader's periodic message that names the planner and distributes the backup status. */
 export interface Appointment {
   planner: number;
   tenure: string;
-  /** As the leader knows it. A node with other metadata doesn't plan. */
+  /** The backup folder in the leader's metadata. A node whose metadata differs does not start a planner. */
   folder: string;
   status: PlannerStatus;
-  /** Some node has had another bucket, and no sweep has followed yet. */
+  /** Whether some node was using a different bucket at the previous appointment. */
   wasUnshared: boolean;
   sweepsAtOnce: boolean;
 }
 
-/** A node's response to an {@link Appointment}. `planned` is `null` unless it is the planner. */
+/** A node's response to an {@link Appointment}. `planned` is `null` unless the node is the planner. */
 export interface AppointmentResponse {
   isUnshared: boolean;
   planned: (PlannerStatus & { isNetworkIsolated: boolean }) | null;
 }
 
-/** What a node does for the backup. */
+/** The backup RPCs that each node serves. */
 export const BACKUP_RPC = defineService("backup", {
   appoint: rpc<Appointment, AppointmentResponse>(),
-  /** How far these open segments are committed; `null`: the node doesn't lead it. */
+  /** Returns the committed ends of these open segments, or `null` for a segment that the node does not lead. */
   ends: rpc<readonly (readonly [string, number])[], (LogEnd | null)[]>(),
-  /** Deletes the logs that were withheld so far, and withholds those that go within the next milliseconds. */
-  withhold: rpc<number, null>(),
+  /** Performs the deferred log deletions, and defers new ones for the given number of milliseconds. */
+  deferDeletes: rpc<number, null>(),
   upload: rpc<UploadJob, UploadResult>(),
 });
 
 /** The handlers of {@link BACKUP_RPC}. */
 export type BackupHandlers = Handlers<typeof BACKUP_RPC>;
 
-/** Calls any node, also this one. */
+/** Calls a backup RPC on any node, including the local one. */
 export type CallNode = <Name extends keyof BackupHandlers>(
   node: number,
   name: Name,
@@ -151,7 +151,7 @@ export type CallNode = <Name extends keyof BackupHandlers>(
   timeoutMs?: number,
 ) => Promise<Awaited<ReturnType<BackupHandlers[Name]>>>;
 
-/** What all parts of a node's backup share. */
+/** Dependencies shared by all backup components of a node. */
 export interface BackupContext extends BucketConfig, BucketBounds {
   readonly nodeId: number;
   readonly clusterId: string;
@@ -163,9 +163,9 @@ export interface BackupContext extends BucketConfig, BucketBounds {
   readonly machine: Pick<MetadataMachine, "encodeInSteps" | "follow" | "index">;
   readonly metadata: Pick<Metadata, "propose" | "refresh" | "state">;
   readonly isLive: (node: number) => boolean;
-  /** The nodes that don't seem to have this node's bucket. */
+  /** Returns the nodes that appear to use a different bucket than this node. */
   readonly unseenNodes: () => readonly number[];
-  /** The next request first checks that this is the right bucket. */
+  /** Makes the next request verify the bucket's identity first. */
   readonly recheckBucket: () => void;
   readonly call: CallNode;
   readonly random: Random;
@@ -175,13 +175,13 @@ export interface BackupContext extends BucketConfig, BucketBounds {
   readonly jobs: BackgroundJobs;
 }
 
-/** The context of work in one folder. A planner ends when the backup moves. */
+/** A context that is bound to one backup folder. A planner stops when the backup moves. */
 export interface FolderContext extends BackupContext {
-  /** ⛔ Nothing is uploaded or deleted elsewhere. */
+  /** ⛔ Nothing outside this folder is uploaded or deleted. */
   readonly folder: string;
 }
 
-/** Returns the client of {@link BACKUP_RPC}. Calls to this node go to its `own` endpoints, with the same timeout. */
+/** Returns a client for {@link BACKUP_RPC}. Local calls go directly to the `own` endpoints, with the same timeout. */
 export function callerOf(
   { clock, nodeId, peers }: { clock: Clock; nodeId: number; peers: Pick<Peers, "call"> },
   own: Endpoints,
@@ -193,16 +193,16 @@ export function callerOf(
       (own[name]!.handler as (request: unknown) => unknown)(request),
     );
     if (await withLimit(clock, timeoutMs, response)) return await response;
-    throw new CallTimeoutError(`node ${node} did not end "${name}" within ${timeoutMs} ms`);
+    throw new CallTimeoutError(`"${name}" on node ${node} timed out after ${timeoutMs} ms`);
   }) as CallNode;
 }
 
-/** Serves {@link BACKUP_RPC}. `backup` is `null` on a node without a bucket, which refuses all calls. */
+/** Serves {@link BACKUP_RPC}. `backup` is `null` on a node without a bucket, which rejects all calls. */
 export function serveBackup(
   { nodeId, segments }: { nodeId: number; segments: Pick<Segments, "led"> },
   backup: {
-    onAppoint(told: Appointment): AppointmentResponse;
-    withhold(ms: number): null;
+    onAppoint(appointment: Appointment): AppointmentResponse;
+    deferDeletes(ms: number): null;
     upload(job: UploadJob): Promise<UploadResult>;
   } | null,
 ): Endpoints {
@@ -211,18 +211,18 @@ export function serveBackup(
     return backup;
   };
   return serve(BACKUP_RPC, {
-    appoint: (told) => mustHaveBackup().onAppoint(told),
+    appoint: (appointment) => mustHaveBackup().onAppoint(appointment),
     ends: (asked) => {
       mustHaveBackup();
       return asked.map(([partition, number]) => {
         const led = segments.led(partition);
         if (led?.number !== number) return null;
-        // ⛔ Rule 2. What only some disks have may never be part of the segment.
+        // ⛔ Rule 2. Uncommitted records may never become part of the segment.
         const { bytes, offset, position } = led.writer.committed;
         return { position, offset, bytes };
       });
     },
-    withhold: (ms) => mustHaveBackup().withhold(ms),
+    deferDeletes: (ms) => mustHaveBackup().deferDeletes(ms),
     upload: (job) => mustHaveBackup().upload(job),
   });
 }

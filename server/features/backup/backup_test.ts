@@ -9,8 +9,8 @@ import type { ObjectPlan } from "./object_builder.ts";
 const MB = 1e6;
 
 /**
- * Has a node read 500 records of 2 MB at this pace, while clients append so fast. Returns its rate, which the last read must
- * have been given, too. All are MB/s.
+ * Uploads 500 records of 2 MB at the requested rate, while clients append at the given rate. Returns the measured rate,
+ * and asserts that it also applied to the last read. All rates are in MB/s.
  */
 async function rateOf({ appended, asked }: { appended: number; asked: number }): Promise<number> {
   const clock = new SimClock();
@@ -34,7 +34,7 @@ async function rateOf({ appended, asked }: { appended: number; asked: number }):
       object: { kind: "piece" },
       ranges: [{ ...id, from: 0, to: 500 }],
       folder: "cluster",
-      pace: { key: "", bytesPerSecond: asked * MB },
+      rateLimit: { key: "", bytesPerSecond: asked * MB },
     }),
   );
   const rate = Math.round(1e6 / (clock.nowMs() - startMs));
@@ -42,7 +42,7 @@ async function rateOf({ appended, asked }: { appended: number; asked: number }):
   return rate;
 }
 
-Deno.test("Backup reads as fast as it is asked to, up to 100 MB/s or twice what clients append", async () => {
+Deno.test("Backup reads at the requested rate, up to 100 MB/s or twice the append rate", async () => {
   assert.equal(await rateOf({ asked: 20, appended: 0 }), 20);
   assert.equal(await rateOf({ asked: 500, appended: 30 }), 100);
   assert.equal(await rateOf({ asked: 500, appended: 80 }), 160);

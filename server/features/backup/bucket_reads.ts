@@ -1,6 +1,6 @@
 /**
- * Reads sealed segments from the bucket, as if they were logs. A request takes 30 to 100 ms, so for a reader that goes on,
- * several windows are on their way, also those of the next segments. One that wants a single message costs one block.
+ * Reads sealed segments from the bucket through the log interface. A request takes 30 to 100 ms, so sequential reads
+ * prefetch several windows, across segment boundaries. Reading a single message downloads only one block.
  *
  * @module
  */
@@ -39,19 +39,19 @@ import type { FailedReads } from "./failed_reads.ts";
 import { manifestObjectOf } from "./manifest.ts";
 import { segmentIdOf, segmentObjectName } from "./names.ts";
 
-/** So many times what a reader has read in order is read ahead for it, up to {@link AHEAD_BYTES_MAX}. */
+/** Read-ahead size as a multiple of the bytes already read sequentially, up to {@link AHEAD_BYTES_MAX}. */
 const GROWTH = 8;
 const AHEAD_BYTES_MAX = 4 * WINDOW_BYTES;
-/** After so long without an answer readers get an error, milliseconds. That is before another node gives up on its call. */
+/** Timeout for a read, in milliseconds. It expires before the RPC of a forwarding node times out. */
 const WAIT_MS_MAX = REQUEST_TIMEOUT_MS - 1000;
-/** Ends of reads that are remembered. */
+/** Maximum number of read end offsets that are tracked to detect sequential reads. */
 const READ_ENDS_MAX = 4096;
 
-/** What the reads are made from. */
+/** Dependencies of {@link bucketReadsOf}. */
 export interface BucketReadsParts extends ObjectSource {
   metadata: () => Pick<MetadataState, "partitions">;
   clock: Clock;
-  /** Gets the outcome of each read. `null`: the caller reports failures itself. */
+  /** Receives the outcome of each read. `null` if the caller reports failures itself. */
   outcomes: Pick<FailedReads, "failed" | "succeeded"> | null;
   /** The node's read cache. Default: a new one. */
   cache?: RangeCache;
@@ -59,22 +59,22 @@ export interface BucketReadsParts extends ObjectSource {
   waitMsMax?: number;
 }
 
-/** A segment that the bucket has. */
+/** An uploaded segment and its partition. */
 interface Stored {
   readonly partition: PartitionInfo;
   readonly segment: SegmentInfo;
 }
 
-/** What the logs of a node share. */
+/** State shared by all bucket logs of a node. */
 interface Shared extends BucketReadsParts {
   readonly waitMsMax: number;
   readonly cache: RangeCache;
   readonly source: BucketSource;
-  /** By partition and offset: how many bytes a reader has read in order before it. The oldest comes first. */
+  /** Number of bytes read sequentially up to an offset, by partition and offset. Oldest entry first. */
   readonly readEnds: Map<string, number>;
 }
 
-/** Creates the node's readers of the bucket's logs and manifests. */
+/** Creates the node's readers for segments and manifests in the bucket. */
 export function bucketReadsOf(
   parts: BucketReadsParts,
 ): { storedLogs: StoredLogs; manifests: Manifests } {
@@ -101,7 +101,7 @@ export function bucketReadsOf(
   return { storedLogs, manifests };
 }
 
-/** Calls `use` until the cache has all that it needs. */
+/** Retries `use` until the data that it needs has been loaded into the cache. */
 async function attempt<T>(
   shared: Shared,
   { isNonBlocking, isRetry = false, ...stored }: Stored & {
@@ -124,7 +124,7 @@ async function attempt<T>(
       if (!(error instanceof WouldBlockError)) throw failed(error.message);
       if (isNonBlocking) throw error;
       const leftMs = deadlineMs - clock.nowMs();
-      if (leftMs <= 0) throw failed(`no answer has come within ${waitMsMax} ms`);
+      if (leftMs <= 0) throw failed(`the request timed out after ${waitMsMax} ms`);
       const { promise: timeout, resolve } = Promise.withResolvers<void>();
       const timer = clock.after(leftMs, resolve);
       await Promise.race([error.arrival, timeout]);
@@ -143,7 +143,7 @@ function reportedFailure(
     const now = shared.metadata().partitions.get(name);
     const range = now && foldedRangeOf(now, number),
       entry = range ?? (now && segmentOf(now, number));
-    // The digest of a range is that of its manifest.
+    // A folded range has the digest of its manifest, not that of the segment.
     const isSame = range === undefined || isFolded(segment)
       ? entry?.sha256 === segment.sha256
       : true;
@@ -156,21 +156,21 @@ function reportedFailure(
     new Error(reason),
   );
   return new UnavailableError(
-    `segment ${number} of ${name} can't be read from the bucket now: ${reason}`,
+    `failed to read segment ${number} of ${name} from the bucket: ${reason}`,
   );
 }
 
-/** The object that metadata says the bucket has. */
+/** Returns the name and digest of a segment's object, according to metadata. */
 export function storedObjectOf({ partition, segment }: Stored): SegmentObject {
   const name = segmentObjectName(segment.stored!, segmentIdOf(partition, segment));
   return { name, sha256: segment.sha256 };
 }
 
-/** ⛔ Throws unless the digest is that of the whole segment. Otherwise a reader would take other offsets for its own. */
+/** ⛔ Throws unless the object's length matches the segment's. Otherwise consumers could receive wrong offsets. */
 export function mustFit({ entries, length }: Digest, segment: SegmentInfo): void {
   if (length === segment.length && entries === segment.count) return;
   throw new UnavailableError(
-    `its object has ${entries} entries in ${length} records, not ${segment.count} in ${segment.length}`,
+    `its object has ${entries} messages in ${length} records, expected ${segment.count} in ${segment.length}`,
   );
 }
 
@@ -255,7 +255,7 @@ class BucketLog implements StoredLog {
     const { buffer, byteOffset } = from.bytes, endAt = last.byteOffset + last.length;
     const bytes = new Uint8Array(buffer, byteOffset, endAt - byteOffset);
     const read = sliceRecords({ ...from, bytes }, place, limits);
-    // Who reads single records reads no second one there, mostly.
+    // A single-record read is rarely followed by another in the same window.
     const isConsumed = limits.maxBytes === 1 || read.firstOffset + read.entryCount ===
         blocks.at(-1)!.firstOffset + blocks.at(-1)!.entryCount;
     this.#shared.cache.touch(window, { isConsumed });
@@ -264,7 +264,7 @@ class BucketLog implements StoredLog {
   }
 
   /**
-   * Notes a read in this block, and begins the requests that a reader in order will need. `goesOn`: also in the next segments.
+   * Records a read in this block, and starts the read-ahead. With `goesOn`, it continues into the following segments.
    */
   #readAhead(
     { bytes, entryCount, firstOffset }: ReadResult,
@@ -297,7 +297,7 @@ class BucketLog implements StoredLog {
     }
   }
 
-  /** `undefined`: its manifest is being downloaded. */
+  /** Returns the segment at `offset`, or `undefined` while its manifest is being downloaded. */
   #segmentAhead(offset: number): SegmentInfo | undefined {
     const { partition } = this.#stored, range = segmentAt(partition, offset);
     if (!isFolded(range)) return range;
@@ -306,7 +306,7 @@ class BucketLog implements StoredLog {
   }
 }
 
-/** The number of the block with the place. One without entries has the offset of the next: the search ends behind it. */
+/** Returns the index of the block that contains a location. A search by offset skips blocks without messages. */
 function blockAt(blocks: readonly Block[], { at, by }: SegmentLocation): number {
   return Math.max(0, bisect(blocks.length, (block) => blocks[block]![by] <= at) - 1);
 }

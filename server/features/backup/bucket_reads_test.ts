@@ -21,7 +21,7 @@ import { checkedIndexOf } from "./object_check.ts";
 
 const MIB = 1024 * 1024;
 
-/** Batches of 1 to 9 messages whose time is their offset, and control records. */
+/** Control records, and batches of 1 to 9 messages whose timestamps equal their offsets. */
 function recordsOf(bytes: number): RecordBatchBuilder {
   const random = new SeededRandom("records"), records = new RecordBatchBuilder();
   while (records.lengthBytes < bytes) {
@@ -33,7 +33,7 @@ function recordsOf(bytes: number): RecordBatchBuilder {
   return records;
 }
 
-/** A partition of released segments that are all the same. Each request takes 50 ms. `crc32c`: the default costs no time. */
+/** A partition of identical offloaded segments. Each request takes 50 ms, and the default `crc32c` takes no time. */
 async function setUp(
   bytes: number,
   { segments = 1, crc32c = (() => 0) as typeof crc32cByTables } = {},
@@ -75,7 +75,7 @@ async function setUp(
   return { bucket, clock, gets, open, partition, records, store, name: bucket.names()[0]! };
 }
 
-Deno.test("A log in the bucket returns each record by its position, its offset and its time", async () => {
+Deno.test("A log in the bucket returns each record by position, offset and timestamp", async () => {
   const { clock, open, records } = await setUp(3 * MIB);
   const log = open(), reader = new RecordReader(records.bytes);
   let lastControl = null;
@@ -108,14 +108,14 @@ Deno.test("A log in the bucket returns each record by its position, its offset a
   assert.equal(await log.offsetsAt(records.entryCount), null);
 });
 
-Deno.test("One message costs the index and a block, once for all who read it", async () => {
+Deno.test("Reading one message downloads the index and one block, once for all consumers", async () => {
   const { clock, gets, open } = await setUp(8 * MIB);
   await clock.settle(Promise.all([1, 2, 3].map(() => open().readFromOffset(9, { maxBytes: MIB }))));
   await clock.runFor(1000);
   assert.equal(gets(), 2);
 });
 
-Deno.test("A reader in order gets 100 MB/s from a bucket that takes 50 ms, also of short segments", async () => {
+Deno.test("A sequential read reaches 100 MB/s at 50 ms latency, even with small segments", async () => {
   for (const [bytes, segments] of [[48 * MIB, 2], [MIB, 96]] as const) {
     const { clock, gets, open, records } = await setUp(bytes, { segments });
     const startMs = clock.nowMs();
@@ -131,7 +131,7 @@ Deno.test("A reader in order gets 100 MB/s from a bucket that takes 50 ms, also 
   }
 });
 
-Deno.test("Impatient readers of many segments wait together, within the memory, and all get their turn", async () => {
+Deno.test("Non-blocking reads of many segments run concurrently within the memory limit, and none starves", async () => {
   const { clock, gets, open } = await setUp(MIB, { segments: 100 });
   const left = new Set(Array.from({ length: 100 }, (_, i) => i + 1));
   const startMs = clock.nowMs();
@@ -148,13 +148,13 @@ Deno.test("Impatient readers of many segments wait together, within the memory, 
   assert.equal(gets(), 200);
 });
 
-Deno.test("Readers get an error while the bucket is silent, or its object is missing or another one", async () => {
+Deno.test("Reads fail while the bucket is unresponsive, or the object is missing or replaced", async () => {
   const { bucket, clock, name, open, partition } = await setUp(2 * MIB);
   const read = (isNonBlocking = false) =>
     clock.settle(open(1, isNonBlocking).read(0, { maxBytes: 1 }));
   bucket.intercept = () => "slow";
-  await assert.rejects(read(), /segment 1 of t can't be read from the bucket now: no answer/);
-  await assert.rejects(read(true), /no answer/);
+  await assert.rejects(read(), /read segment 1 of t from the bucket: the request timed out/);
+  await assert.rejects(read(true), /timed out/);
   bucket.intercept = () => undefined;
   const object = bucket.objects.get(name)!;
   bucket.objects.delete(name);
@@ -164,10 +164,10 @@ Deno.test("Readers get an error while the bucket is silent, or its object is mis
   await clock.runFor(1000);
   assert.equal((await read()).firstPosition, 0);
   partition.segments[0]!.count! -= 1;
-  await assert.rejects(read(), /its object has \d+ entries/);
+  await assert.rejects(read(), /its object has \d+ messages/);
 });
 
-Deno.test("checkedIndexOf() finds a changed byte, by the store's checksum or by reading all", async () => {
+Deno.test("checkedIndexOf() detects a changed byte by the store's checksum or by reading all blocks", async () => {
   const crc32c = crc32cByTables;
   const { bucket, clock, gets, name, records, store } = await setUp(17 * MIB, { crc32c });
   const check = () => clock.settle(checkedIndexOf({ store, crc32c }, { name, sha256: null }));
@@ -182,14 +182,14 @@ Deno.test("checkedIndexOf() finds a changed byte, by the store's checksum or by 
     });
     assert.equal(gets() - before, requests);
     bucket.objects.get(name)!.bytes[5 * MIB]! ^= 1;
-    await assert.rejects(check(), /damaged/);
+    await assert.rejects(check(), /corrupt/);
     bucket.objects.get(name)!.bytes[5 * MIB]! ^= 1;
   }
   bucket.archive(name);
   await assert.rejects(check(), /archived/);
 });
 
-Deno.test("joinCrc32c() returns the checksum of both runs", () => {
+Deno.test("joinCrc32c() returns the checksum of the concatenation", () => {
   const { bytes } = recordsOf(1),
     sum = (start: number, end: number) => crc32cByTables(bytes, start, end, 0);
   for (const at of [0, 1, 7, bytes.length]) {

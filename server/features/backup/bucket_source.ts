@@ -1,6 +1,6 @@
 /**
- * The bucket as a source of the read cache (`partitions/cache/mod.ts`): indexes, manifests, and windows of adjacent blocks.
- * Nothing here waits: a call begins the request, and {@link BucketSource.mustHave} throws a `WouldBlockError`.
+ * The bucket as a source for the read cache (`partitions/cache/mod.ts`). It loads indexes, manifests, and windows of
+ * adjacent blocks. No call blocks: each starts the request, and {@link BucketSource.mustHave} throws `WouldBlockError`.
  *
  * @module
  */
@@ -19,30 +19,30 @@ import {
 } from "./data_object.ts";
 import { Manifest, type ManifestObject, readManifest } from "./manifest.ts";
 
-/** A prefetched window ends with the block that takes it to this size, in bytes. */
+/** Target size of a prefetched window, in bytes. The last block may exceed it. */
 export const WINDOW_BYTES = 4 * 1024 * 1024;
-/** Minimum that a window counts, in bytes. It bounds their number, too. */
+/** Minimum size charged for a window, in bytes. This also bounds the number of windows. */
 export const WINDOW_BYTES_MIN = 64 * 1024;
-/** Memory of an index, and of each of its blocks, in bytes. */
+/** Estimated memory per index and per block in it, in bytes. */
 const INDEX_BYTES = { each: 512, block: 224 } as const;
 /** Maximum number of indexes and manifests in flight. */
 const INDEX_LOADS_MAX = 64;
-/** Readers get a request's failure for this time, before it is repeated, in milliseconds. */
+/** Time for which a failed request is cached before it is retried, in milliseconds. */
 const FAILURE_MS = 1000;
-/** How long a reader waits before it asks the cache for space again, in milliseconds. */
+/** Backoff before a load is retried when the cache is full, in milliseconds. */
 const SPACE_RETRY_MS = 50;
 
-/** An object whose index is known. */
+/** An object whose index has been loaded. */
 export interface IndexedObject extends SegmentIndex {
   readonly name: string;
-  /** The key of its windows. It has the digest, since an overwritten object may have other blocks. */
+  /** Cache key of the object's windows. It includes the digest, because an overwritten object may have other blocks. */
   readonly key: string;
 }
 
-/** Adjacent blocks in one buffer. ⛔ A view of it is valid only in the turn of the event loop in which it was taken. */
+/** Adjacent blocks in one buffer. ⛔ A view of the buffer is valid only for the current event loop turn. */
 export type Window = CachedRange<ReadResult[]>;
 
-/** By the object's name. */
+/** Cache kind for indexes and manifests, keyed by object name. */
 const INDEXES: RangeKind<IndexedObject | Manifest> = {
   isRemote: true,
   failureMs: FAILURE_MS,
@@ -51,19 +51,19 @@ const INDEXES: RangeKind<IndexedObject | Manifest> = {
     (index instanceof Manifest ? index.lengthBytes : INDEX_BYTES.block * index.blocks.length),
 };
 
-/** Loads parts of objects into the cache, for `bucket_reads.ts`. A method returns `null` if the load can't begin now. */
+/** Loads object ranges into the cache for `bucket_reads.ts`. A method returns `null` if the load cannot start yet. */
 export class BucketSource {
   readonly #objects: ObjectSource;
   readonly #clock: Clock;
   readonly #cache: RangeCache;
   readonly #waitMsMax: number;
-  /** By the object's key and block numbers. */
+  /** Cache kind for windows, keyed by object key and block numbers. */
   readonly #windows: RangeKind<ReadResult[]> = {
     isRemote: true,
     failureMs: FAILURE_MS,
     sizeOf: (blocks) =>
       Math.max(blocks.reduce((sum, { bytes }) => sum + bytes.length, 0), WINDOW_BYTES_MIN),
-    // Otherwise the collector would go through the whole heap for each 64 MiB that are read.
+    // Free the buffer explicitly. Otherwise every 64 MiB read would trigger a full garbage collection.
     free: ([first]) => this.#clock.soon(() => (first!.bytes.buffer as ArrayBuffer).transfer(0)),
   };
   #indexLoads = 0;
@@ -91,7 +91,7 @@ export class BucketSource {
     key: string,
     read: () => Promise<Index>,
   ): CachedRange<Index> | null {
-    // An object's name says which of the two it is.
+    // The cast is safe, because an object's name determines its type.
     const kind = INDEXES as RangeKind<Index>, cached = this.#cache.find(kind, key);
     if (cached?.value) this.#cache.touch(cached);
     if (cached !== null || this.#indexLoads >= INDEX_LOADS_MAX) return cached;
@@ -107,7 +107,7 @@ export class BucketSource {
     });
   }
 
-  /** The window with the block `start`. Only a prefetch loads more than that block. */
+  /** Returns the window that contains block `start`. Only a prefetch loads more than that block. */
   window({ blocks, key, name }: IndexedObject, start: number, priority: Priority): Window | null {
     const find = (block: number) => this.#cache.find(this.#windows, key, block);
     const cached = find(start);
@@ -122,10 +122,10 @@ export class BucketSource {
   }
 
   /**
-   * Returns the value of what one of the other methods has returned.
+   * Returns the value of a cached range from one of the other methods.
    *
-   * @throws {WouldBlockError} if it is in flight, or its load could not begin.
-   * @throws {UnavailableError} if the load has failed, or takes too long.
+   * @throws {WouldBlockError} if the load is in flight or could not start.
+   * @throws {UnavailableError} if the load has failed or timed out.
    */
   mustHave<Value>(range: CachedRange<Value> | null): Value {
     if (range === null) {
@@ -139,6 +139,6 @@ export class BucketSource {
     if (this.#clock.nowMs() - range.usedMs < this.#waitMsMax) {
       throw new WouldBlockError(range.arrival);
     }
-    throw new UnavailableError(`no answer has come within ${this.#waitMsMax} ms`);
+    throw new UnavailableError(`the request timed out after ${this.#waitMsMax} ms`);
   }
 }

@@ -1,16 +1,16 @@
 /**
- * Keeps the histories of two clusters with the same id out of one folder. A cloned machine, a disk snapshot and copies
- * that were put back all fork a history, and their counters soon look alike. Random tokens don't.
+ * Prevents two clusters with the same id from sharing a backup folder. Cloning a host, or reverting to a disk snapshot
+ * or copy, forks the cluster's history. Counters cannot distinguish the forks for long, but random tokens can.
  *
  * ⛔ Rule 12. Before it uploads anything, the planner makes a *claim*:
  *
- * 1. It commits a random token in metadata. All that it will upload was committed before.
+ * 1. It commits a random token to metadata. Everything that it will upload was committed before the token.
  * 2. It writes the empty object `claims/<number>-<token>`.
- * 3. It lists the claims. If its metadata doesn't know one of them, it uploads nothing.
+ * 3. It lists the claims. If one of them is not in its metadata, it uploads nothing.
  *
- * A copy that knows a token also has all data that was uploaded under it. After the fork each cluster writes its claim
- * before it lists, so at least one of them sees the other. That one records a conflict and writes `claims/closed`,
- * which stops the other one, too: neither can know which of them is the real cluster.
+ * A clone that has a token also has all data uploaded under it. After a fork, each cluster writes its claim before it
+ * lists, so at least one detects the other. That cluster records a conflict and writes `claims/closed`, which stops the
+ * other cluster too, because neither can determine which is the original.
  *
  * @module
  */
@@ -23,13 +23,13 @@ import { claimObjectName, closedObjectName } from "./names.ts";
 
 const EMPTY = new Uint8Array(0);
 
-/** The claims of one planner on its folder. */
+/** Makes and verifies one planner's claims on the backup folder. */
 export class Claims {
   readonly #context: FolderContext;
   /** The last claim that this planner has written. */
   #written: string | null = null;
   #isClosed = false;
-  /** Claims have consecutive numbers, so a planner makes one at a time. */
+  /** Serializes claims, because their numbers must be consecutive. */
   readonly #claiming = new SerialTasks();
 
   constructor(context: FolderContext) {
@@ -37,9 +37,9 @@ export class Claims {
   }
 
   /**
-   * Allows the upload of everything that was committed before the call.
+   * Makes a claim, which permits the upload of everything committed before the call.
    *
-   * @throws {RejectedError} if there is a conflict, or another planner has made a claim at the same time.
+   * @throws {RejectedError} if there is a conflict, or another planner has made a claim concurrently.
    * @throws {ObjectStoreError | UnavailableError | OutcomeUnknownError}
    */
   claim(): Promise<void> {
@@ -47,17 +47,17 @@ export class Claims {
   }
 
   /**
-   * Checks that no other cluster has claimed or closed the folder. It writes nothing, so it works in a full bucket.
+   * Checks that no other cluster has claimed or closed the folder. The check only reads, so it works on a full bucket.
    *
-   * @returns whether the folder has any claim of this cluster.
-   * @throws as {@link claim} does.
+   * @returns whether the folder contains a claim of this cluster.
+   * @throws the same errors as {@link claim}.
    */
   async mustOwnFolder(): Promise<boolean> {
     const { folder, metadata } = this.#context;
     await this.mustHaveNoConflict();
     let known = this.#known(), listed = await this.#list(known);
     if (listed.every((name) => known.includes(name))) return listed.length > 0;
-    // This node may lag behind another planner of its own cluster, before the list or during it.
+    // The unknown claim may be from another planner of this cluster, so refresh metadata before and after listing.
     await metadata.refresh();
     listed = await this.#list(known = this.#known());
     await metadata.refresh();
@@ -67,12 +67,12 @@ export class Claims {
     throw await reportConflict(
       this.#context,
       foreign === closedObjectName(folder)
-        ? `it has closed the folder ${folder}`
-        : `this cluster doesn't know the claim ${foreign}`,
+        ? `the folder ${folder} was closed`
+        : `found the foreign claim ${foreign}`,
     );
   }
 
-  /** @throws {RejectedError} if metadata has a conflict. It closes the folder first, so that the other cluster stops. */
+  /** @throws {RejectedError} if metadata records a conflict. Closes the folder first, to stop the other cluster. */
   async mustHaveNoConflict(): Promise<void> {
     const { folder } = this.#context, { conflict } = this.#history;
     if (conflict === null) return;
@@ -81,7 +81,7 @@ export class Claims {
     throw new RejectedError(conflict);
   }
 
-  /** Claims whose names come before this one are no longer known, and the sweep deletes them. */
+  /** Name of the oldest claim in metadata. The sweep deletes the claims that sort before it. */
   get oldestName(): string {
     return this.#known()[0] ?? "";
   }
@@ -90,9 +90,9 @@ export class Claims {
     const { clusterId, folder, metadata, random } = this.#context;
     await this.mustHaveNoConflict();
     const { claimCount, suffix, unclosed } = this.#history, previous = this.#known().at(-1);
-    // ⛔ Otherwise a copy of this cluster takes over the old folder, and sweeps segments that are not copied yet.
+    // ⛔ Close the old folders. Otherwise a clone could take one over and delete segments that are not copied yet.
     for (const old of unclosed) await this.#put(closedObjectName(clusterId + old));
-    // Otherwise the attempts during an outage would push all written claims out of metadata.
+    // Write the previous claim first. Otherwise attempts during an outage would evict all written claims from metadata.
     if (previous !== undefined && previous !== this.#written) await this.#write(previous);
     const claim = { number: claimCount + 1, token: random.uuid().replaceAll("-", "").slice(-16) };
     await metadata.propose({ kind: "claimBackup", suffix, ...claim });
@@ -108,24 +108,24 @@ export class Claims {
   async #put(name: string): Promise<void> {
     const { store } = this.#context;
     await store.put(name, EMPTY).catch(async (error) => {
-      // Only the response may be lost.
+      // The write may have succeeded even though the response was lost.
       if (!isObjectStoreError(error, "unavailable") || await store.head(name) === null) throw error;
     });
   }
 
-  /** Lists from the oldest known claim on: a bucket that allows no deletions has years of them. */
+  /** Lists the claims from the oldest known one onward. A bucket that denies deletes accumulates years of claims. */
   async #list(known: readonly string[]): Promise<string[]> {
     const { folder, store } = this.#context, prefix = `${folder}/claims/`;
     const page = await store.list(prefix, { after: known[0]?.replace(/-\w+$/, "") ?? prefix });
     const names = page.objects.map(({ name }) => name);
-    // A page is longer than the known claims, so a full one has a foreign claim in any case.
+    // One page is enough. It is larger than the set of known claims, so a full page always contains a foreign one.
     if (names.length > 1 || known.length === 0) return names;
-    // The bucket has lost claims. Another cluster may have continued there, with lower numbers.
+    // The bucket has lost claims. Another cluster may have written new ones with lower numbers.
     for await (const { name } of listObjects(store, prefix)) return [...new Set([name, ...names])];
     return names;
   }
 
-  /** The object names of the claims in metadata, the oldest first. */
+  /** Returns the object names of the claims in metadata, oldest first. */
   #known(): string[] {
     const { claimCount, tokens } = this.#history, first = claimCount - tokens.length + 1;
     const { folder } = this.#context;
@@ -137,22 +137,22 @@ export class Claims {
   }
 }
 
-/** What metadata says of the context's folder. @throws {UnavailableError} if that is no longer the cluster's folder. */
+/** Returns the backup history of the context's folder. @throws {UnavailableError} if the backup has moved. */
 export function historyOf({ clusterId, folder, metadata }: FolderContext): BackupHistory {
   if (backupFolderOf(metadata.state, clusterId) === folder) return metadata.state.backup;
-  throw new UnavailableError(`${folder} is not the folder of the backup on this node`);
+  throw new UnavailableError(`${folder} is not this node's current backup folder`);
 }
 
 /**
- * Commits the evidence that another cluster with this id uses the folder. That stops the backup until an administrator
- * moves it to a new folder. Returns the error to throw.
+ * Records in metadata that another cluster with the same id uses the folder. This stops the backup until an operator
+ * moves it to a new folder. Returns the error for the caller to throw.
  */
 export async function reportConflict(
   context: FolderContext,
   evidence: string,
 ): Promise<RejectedError> {
   const { conflict: known, suffix } = historyOf(context);
-  const conflict = known ?? `another cluster with this id writes to the bucket: ${evidence}`;
+  const conflict = known ?? `another cluster with the same id writes to the bucket: ${evidence}`;
   if (known === null) {
     context.logger.log("error", `the backup has stopped: ${conflict}`);
     await context.metadata.propose({ kind: "reportBackupConflict", suffix, conflict });

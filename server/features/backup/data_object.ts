@@ -1,21 +1,21 @@
 /**
- * The objects with records: that of a sealed segment, and tail objects, which have pieces of segments. Nothing in them depends
- * on the node, the time or the cluster.
+ * The format of objects that contain records. A segment object contains one sealed segment, and a tail object contains
+ * chunks of segments. The content does not depend on the node, the time or the cluster.
  *
  * | bytes | field |
  * | ----- | ----- |
  * | 4 | `WLRS` |
  * | 1 | format: {@link BUCKET_FORMAT} |
- * | 1 | flags: 0. The first one is reserved for compression |
+ * | 1 | flags: 0. The first bit is reserved for compression |
  * | 4 + n | the header, JSON: a {@link SegmentHeader}, or `{}` in a tail object |
  * | … | records as `Log.read` returns them (`storage/common/record_batch.ts`), in blocks |
- * | … | the index: the {@link SegmentBlock}s of a segment, or the {@link Piece}s of a tail object |
+ * | … | the index: the {@link SegmentBlock}s of a segment, or the {@link Chunk}s of a tail object |
  * | 4, 4 | length and CRC-32C of the index |
  *
- * A block ends with the record that takes it to 1 MiB, or with the segment or piece.
+ * A block ends with the record that makes it reach 1 MiB, or at the end of the segment or chunk.
  *
- * ⛔ U3. A segment's object is a hash tree of two levels. Its index has the SHA-256 of each block, and the cluster's metadata has
- * the SHA-256 of the index. So a read of one block detects a deliberate change. Tail objects have only CRCs.
+ * ⛔ U3. A segment object is a two-level hash tree. The index has the SHA-256 of each block, and metadata has the
+ * SHA-256 of the index. Tampering is therefore detected even when only one block is read. Tail objects have only CRCs.
  *
  * @module
  */
@@ -49,20 +49,20 @@ import {
 import type { Digest } from "../../replication/mod.ts";
 import type { SegmentId } from "./names.ts";
 
-/** The format of all objects. */
+/** Format version of all objects in the bucket. */
 export const BUCKET_FORMAT = 2;
-/** A block ends when it has so many bytes. ⛔ Part of the format: all nodes must make the same object of a segment. */
+/** Target block size, in bytes. ⛔ It is part of the format, because all nodes must produce identical objects. */
 export const BLOCK_BYTES = 1024 * 1024;
 /** Size of the first read of an index, in bytes. It covers the index of a segment of 1 GiB. */
 const LAST_BYTES = 96 * 1024;
 /** Size limit for an index, in bytes. It allows a segment of 700 GiB. */
 const INDEX_BYTES_MAX = 64 * 1024 * 1024;
-/** Size limit for a block, in bytes: {@link BLOCK_BYTES} and the largest record, with a margin. */
+/** Size limit for a block, in bytes: {@link BLOCK_BYTES} plus the largest record, with a margin. */
 const BLOCK_BYTES_MAX = 64 * 1024 * 1024;
 const TRAILER_BYTES = 8;
 const MAGIC = 0x53524c57;
 
-/** What reads objects. */
+/** Dependencies for reading objects. */
 export interface ObjectSource {
   readonly store: Pick<ObjectStore, "get">;
   readonly crc32c: Crc32c;
@@ -70,61 +70,61 @@ export interface ObjectSource {
   readonly sha256?: ((bytes: Uint8Array) => Promise<string>) | undefined;
 }
 
-/** Bytes have valid CRCs and a wrong SHA-256. That is no accident. */
+/** The data has valid CRCs but the wrong SHA-256, which indicates tampering rather than corruption. */
 export class DigestMismatchError extends MalformedError {}
 
-/** A segment's object is well-formed, but it isn't the one that this cluster has uploaded. */
+/** An object is well-formed, but is not the one that this cluster uploaded. */
 export class ReplacedObjectError extends DigestMismatchError {}
 
-/** A segment's object, and what it must contain. */
+/** The name and expected digest of a segment object. */
 export interface SegmentObject {
   readonly name: string;
   /** `SegmentInfo.sha256`. `null` skips the check: use it only if metadata has no digest for this object. */
   readonly sha256: string | null;
 }
 
-/** Adjacent records of one segment, and their place in an object. Positions and offsets count from the segment's beginning. */
+/** Adjacent records of one segment, and their location in an object. Positions and offsets are segment-relative. */
 export interface Block {
   position: number;
   offset: number;
-  /** Positions that it takes. */
+  /** Number of positions in the block. */
   count: number;
-  /** Offsets that it takes. */
+  /** Number of offsets in the block. */
   entryCount: number;
-  /** Where it begins in the object, bytes. */
+  /** Byte position of the block in the object. */
   at: number;
   lengthBytes: number;
-  /** The largest timestamp of the segment up to its end; −1: none is known. */
+  /** Largest timestamp in the segment up to the end of this block, or −1 if unknown. */
   timestampMsMax: number;
   /** CRC-32C. */
   checksum: number;
 }
 
-/** A block of a segment's object. */
+/** A block of a segment object. */
 export interface SegmentBlock extends Block {
   sha256: string;
 }
 
-/** A block of a tail object: committed records of a log of generation 0. That stays true, so pieces may overlap and repeat. */
-export interface Piece extends Block {
+/** A block of a tail object: committed records of a generation 0 log. They are immutable, so chunks may overlap. */
+export interface Chunk extends Block {
   partition: string;
   topicEpoch: number;
   segment: number;
   baseOffset: number;
 }
 
-/** What a segment's object begins with, for programs that read it without a cluster. */
+/** The header of a segment object, for tools that read it without a cluster. */
 export interface SegmentHeader extends SegmentId {
   readonly count: number;
   readonly length: number;
   readonly timestampMsMax: number;
 }
 
-/** What the index of a segment's object says. */
+/** The decoded index of a segment object. */
 export interface SegmentIndex {
-  /** That of a whole replica. */
+  /** Equals the digest of a complete replica. */
   digest: Digest;
-  /** In order, without gaps. */
+  /** The blocks, in order and contiguous. */
   blocks: SegmentBlock[];
   /** SHA-256 of the encoded index. */
   sha256: string;
@@ -143,7 +143,7 @@ const BLOCK_FIELDS = {
 const BLOCKS: Field<SegmentBlock[]> = list(
   struct<SegmentBlock>({ ...BLOCK_FIELDS, sha256: sha256Field }),
 );
-const PIECE: Field<Piece> = struct<Piece>({
+const CHUNK: Field<Chunk> = struct<Chunk>({
   partition: string,
   topicEpoch: u32,
   segment: u32,
@@ -152,8 +152,8 @@ const PIECE: Field<Piece> = struct<Piece>({
 });
 
 /**
- * Makes the beginning and the end of one object. Between them the caller writes the records that it passes to {@link add}.
- * ⛔ The result doesn't depend on how the records are divided among the calls.
+ * Encodes the header and the index of one object. The caller writes the records between them, and also passes those
+ * records to {@link add}. ⛔ The output does not depend on how the records are split across calls.
  */
 export class DataObjectWriter {
   /** The bytes before the first record. */
@@ -164,14 +164,14 @@ export class DataObjectWriter {
   readonly #blockBytes: number;
   #at: number;
   #blocks: Block[] = [];
-  /** One for each block of a segment. */
+  /** Running hash of each block of a segment object. */
   readonly #hashes: Sha256[] = [];
-  /** Thousands would take a long turn of the event loop if they were encoded at the end. */
-  readonly #pieces: ByteWriter = new ByteWriter();
+  /** Encoded index entries of the chunks. Encoding thousands of them at the end would block the event loop. */
+  readonly #chunks: ByteWriter = new ByteWriter();
   #chunkCount = 0;
   readonly #isSegment: boolean;
 
-  /** `header`: `null` for a tail object. */
+  /** `header` is `null` for a tail object. */
   constructor(header: SegmentHeader | null, crc32c: Crc32c, blockBytes: number = BLOCK_BYTES) {
     this.#blockBytes = blockBytes;
     const json = JSON.stringify(header ?? {}, Object.keys(header ?? {}).sort());
@@ -181,7 +181,7 @@ export class DataObjectWriter {
     this.#isSegment = header !== null;
   }
 
-  /** Notes the records that follow in the object. They follow those before them in their segment, too. */
+  /** Indexes the next records of the object. Within a segment or chunk, they must follow the previous ones. */
   add({ bytes, firstOffset, firstPosition }: Omit<ReadResult, "isContinued">): void {
     const reader = new RecordReader(bytes), crc32c = this.#crc32c;
     let position = firstPosition, offset = firstOffset;
@@ -201,23 +201,23 @@ export class DataObjectWriter {
     }
   }
 
-  /** In a tail object: the records since the last call were of this segment. */
+  /** Ends a chunk of a tail object, and assigns the records added since the previous call to this segment. */
   endChunk({ baseOffset, topicEpoch, partition, segment }: Omit<SegmentId, "generation">): void {
     for (const block of this.#blocks) {
-      PIECE.write(this.#pieces, { partition, topicEpoch, segment, baseOffset, ...block });
+      CHUNK.write(this.#chunks, { partition, topicEpoch, segment, baseOffset, ...block });
     }
     this.#chunkCount += this.#blocks.length;
     this.#blocks = [];
   }
 
-  /** The bytes after the last record. The last eight have a checksum of all records and their places. */
+  /** Returns the index and the trailer. The trailer's checksum covers all records and their locations. */
   end(): Uint8Array {
     const writer = new ByteWriter();
     if (this.#isSegment) {
       const digests = this.#hashes.map((hash) => hash.digest("hex"));
       BLOCKS.write(writer, this.#blocks.map((block, at) => ({ ...block, sha256: digests[at]! })));
       this.sha256 = sha256Of(writer.view);
-    } else writer.u32(this.#chunkCount).raw(this.#pieces.view);
+    } else writer.u32(this.#chunkCount).raw(this.#chunks.view);
     const index = writer.view;
     return writer.u32(index.length).u32(this.#crc32c(index, 0, index.length, 0)).view;
   }
@@ -233,7 +233,7 @@ export class DataObjectWriter {
   }
 }
 
-/** The digest of a segment that has these blocks. */
+/** Computes a segment's digest from its blocks. */
 function digestOfBlocks(blocks: readonly Block[]): Digest {
   const digest = { length: 0, entries: 0, checksum: 0 };
   for (const { checksum, count, entryCount, lengthBytes } of blocks) {
@@ -245,7 +245,7 @@ function digestOfBlocks(blocks: readonly Block[]): Digest {
 }
 
 /**
- * Reads the index of a segment's object, mostly with one request.
+ * Reads the index of a segment object, usually with one request.
  *
  * @throws {ObjectStoreError | MalformedError | ReplacedObjectError}
  */
@@ -264,7 +264,7 @@ export async function readSegmentIndex(
   for (const block of blocks) {
     mustBeValid(name, block);
     if (block.position !== position || block.offset !== offset || block.at !== at) {
-      throw damaged(name, "the blocks in its index are not adjacent");
+      throw corrupt(name, "the blocks in its index are not contiguous");
     }
     position += block.count;
     offset += block.entryCount;
@@ -273,19 +273,19 @@ export async function readSegmentIndex(
   return { digest: digestOfBlocks(blocks), blocks, sha256 };
 }
 
-/** Reads the index of a tail object of any kind. A long piece is there as several adjacent ones. */
-export async function readTailIndex(source: ObjectSource, name: string): Promise<Piece[]> {
-  const pieces = decodeIndex(list(PIECE), { name, encoded: await readIndex(source, name) });
+/** Reads the index of any kind of tail object. A large chunk appears as several adjacent entries. */
+export async function readTailIndex(source: ObjectSource, name: string): Promise<Chunk[]> {
+  const chunks = decodeIndex(list(CHUNK), { name, encoded: await readIndex(source, name) });
   let end = 0;
-  for (const piece of pieces) {
-    mustBeValid(name, piece);
-    if (piece.at < end) throw damaged(name, "the pieces in its index overlap");
-    end = piece.at + piece.lengthBytes;
+  for (const chunk of chunks) {
+    mustBeValid(name, chunk);
+    if (chunk.at < end) throw corrupt(name, "the chunks in its index overlap");
+    end = chunk.at + chunk.lengthBytes;
   }
-  return pieces;
+  return chunks;
 }
 
-/** An object that ends with zeroes has an empty index with a valid checksum, so this error must name it, too. */
+/** Adds the object name to decoding errors. An object that ends in zeros has an empty index with a valid checksum. */
 function decodeIndex<T>(
   field: Field<T>,
   { encoded, name }: { name: string; encoded: Uint8Array },
@@ -293,33 +293,33 @@ function decodeIndex<T>(
   try {
     return decodeField(field, encoded);
   } catch (error) {
-    throw error instanceof MalformedError ? damaged(name, "its index can't be decoded") : error;
+    throw error instanceof MalformedError ? corrupt(name, "its index is malformed") : error;
   }
 }
 
 function mustBeValid(name: string, { at, count, entryCount, lengthBytes }: Block): void {
   if (count > 0 && entryCount <= count && lengthBytes > 0 && lengthBytes <= BLOCK_BYTES_MAX) return;
-  throw damaged(name, `its index has an invalid size for the block at byte ${at}`);
+  throw corrupt(name, `its index has an invalid size for the block at byte ${at}`);
 }
 
 async function readIndex({ crc32c, store }: ObjectSource, name: string): Promise<Uint8Array> {
   let { bytes, lengthBytes } = await store.get(name, { last: LAST_BYTES });
   const end = () => bytes.length - TRAILER_BYTES;
   const indexBytes = end() < 0 ? Infinity : getU32(bytes, end());
-  if (indexBytes + TRAILER_BYTES > lengthBytes) throw damaged(name, "it has no index");
+  if (indexBytes + TRAILER_BYTES > lengthBytes) throw corrupt(name, "it has no index");
   if (indexBytes > INDEX_BYTES_MAX) {
-    throw damaged(name, `its index of ${indexBytes} bytes exceeds the limit of ${INDEX_BYTES_MAX}`);
+    throw corrupt(name, `its index of ${indexBytes} bytes exceeds the limit of ${INDEX_BYTES_MAX}`);
   }
   if (indexBytes > end()) ({ bytes } = await store.get(name, { last: indexBytes + TRAILER_BYTES }));
   const start = end() - indexBytes;
   if (start < 0 || crc32c(bytes, start, end(), 0) !== getU32(bytes, end() + 4)) {
-    throw damaged(name, "its index has a wrong checksum");
+    throw corrupt(name, "checksum mismatch in its index");
   }
   return bytes.subarray(start, end());
 }
 
 /**
- * Reads blocks of one object with one request, which includes what lies between them. They are in the object's order.
+ * Reads blocks of one object with a single request, which also covers any gaps. The blocks must be in object order.
  *
  * @throws {ObjectStoreError | MalformedError}
  */
@@ -349,17 +349,17 @@ async function checkedRecords(
 ): Promise<ReadResult> {
   const { at, checksum, count, entryCount, lengthBytes, offset, position } = block;
   if (bytes.length < lengthBytes || crc32c(bytes, 0, lengthBytes, 0) !== checksum) {
-    throw damaged(name, `the block at byte ${at} has a wrong checksum`);
+    throw corrupt(name, `checksum mismatch in the block at byte ${at}`);
   }
   if ("sha256" in block && await (sha256 ?? sha256Of)(bytes) !== block.sha256) {
     throw new DigestMismatchError(
-      `The object ${name} was changed: the block at byte ${at} has a wrong SHA-256.`,
+      `The object ${name} was modified: SHA-256 mismatch in the block at byte ${at}.`,
     );
   }
-  // Readers of records assert their framing.
+  // Validate the framing here, because record readers assert that it is correct.
   const found = countRecords(bytes);
   if (found?.count !== count || found.entryCount !== entryCount) {
-    throw damaged(name, `the block at byte ${at} doesn't have the records that the index names`);
+    throw corrupt(name, `the records in the block at byte ${at} do not match the index`);
   }
   return {
     bytes,
@@ -371,24 +371,24 @@ async function checkedRecords(
   };
 }
 
-/** Reads the header from the first kilobyte of a segment's object. @throws {MalformedError} */
+/** Decodes the header from the first kilobyte of a segment object. @throws {MalformedError} */
 export function decodeSegmentHeader(start: Uint8Array): SegmentHeader {
   const reader = new ByteReader(start);
-  if (reader.u32() !== MAGIC) throw new MalformedError("This is no object of Walrus.");
+  if (reader.u32() !== MAGIC) throw new MalformedError("This is not a Walrus object.");
   mustKnowFormat(reader.u8());
   reader.u8();
   return JSON.parse(reader.string());
 }
 
-/** @throws {MalformedError} if another version has written the object. */
+/** @throws {MalformedError} if the object has an unsupported format version. */
 export function mustKnowFormat(format: number): void {
   if (format === BUCKET_FORMAT) return;
   throw new MalformedError(
-    `The object has format ${format}, not ${BUCKET_FORMAT}. It is damaged, or another version of Walrus wrote it: ` +
-      "use that version.",
+    `The object has format ${format}, expected ${BUCKET_FORMAT}. It is corrupt, or was written by another version ` +
+      "of Walrus: use that version.",
   );
 }
 
-function damaged(name: string, why: string): MalformedError {
-  return new MalformedError(`The object ${name} is damaged: ${why}.`);
+function corrupt(name: string, why: string): MalformedError {
+  return new MalformedError(`The object ${name} is corrupt: ${why}.`);
 }

@@ -7,30 +7,30 @@
 import { DELETE_OBJECTS_MAX, type ObjectStore } from "../../../world/mod.ts";
 import { SerialTasks } from "../../common/mod.ts";
 
-/** Holds the names that are not sent yet. It sends one batch at a time, because S3 counts each key toward its rate limit. */
+/** Buffers object names for deletion. Sends one batch at a time, because S3 counts each key toward its rate limit. */
 export class Deletions {
   readonly #store: Pick<ObjectStore, "deleteMany">;
   readonly #mustBeAllowed: () => Promise<void>;
   readonly #names: string[] = [];
   readonly #sending = new SerialTasks();
 
-  /** @param mustBeAllowed Called right before each request. If it throws, the batch is dropped. */
+  /** @param mustBeAllowed Called immediately before each request. If it throws, the batch is dropped. */
   constructor(store: Pick<ObjectStore, "deleteMany">, mustBeAllowed: () => Promise<void>) {
     this.#store = store;
     this.#mustBeAllowed = mustBeAllowed;
   }
 
-  /** Adds an object. If that fills the batch, it waits for the request, and fails like {@link flush}. */
+  /** Adds an object to the batch, and calls {@link flush} if the batch is full. */
   async add(name: string): Promise<void> {
     if (this.#names.push(name) === DELETE_OBJECTS_MAX) await this.flush();
   }
 
-  /** Deletes the objects that are not sent yet. @throws {ObjectStoreError} The next sweep finds them again. */
+  /** Deletes the buffered objects. After a failure, the next sweep finds them again. @throws {ObjectStoreError} */
   async flush(): Promise<void> {
     const names = this.#names.splice(0);
     if (names.length === 0) return;
     await this.#sending.run(async () => {
-      // ⛔ Rule 12. A conflict may have been found since the names were added.
+      // ⛔ Rule 12. A conflict may have been detected since the names were added.
       await this.#mustBeAllowed();
       await this.#store.deleteMany(names);
     });

@@ -1,30 +1,30 @@
 /**
- * Reports reads of offloaded segments that fail. A consumer may give up after one failure, so this module repeats the read
- * itself. That shows whether the failure persists, and when it is over.
+ * Reports failed reads of offloaded segments. A consumer may stop after one failure, so this module retries the read
+ * itself to determine whether the failure persists.
  *
  * @module
  */
 
 import { type BackgroundJob, type BackgroundJobs, segmentSubject } from "../../common/mod.ts";
 
-/** Pause between two rounds of retries, milliseconds. */
+/** Interval between retry passes, in milliseconds. */
 const RETRY_MS = 2000;
-/** Maximum number of segments that are retried. If more fail, the cause is the bucket, and these show it. */
+/** Maximum number of segments that are retried. If more fail, the whole bucket is affected, and a sample suffices. */
 const SEGMENTS_MAX = 16;
-/** Time that the failures of a read must span before `check` fails, milliseconds. The store has its own retries. */
+/** Time for which a read must keep failing before `check` fails, in milliseconds. The object store also retries. */
 const GRACE_MS = 5000;
 
 /** A read that has failed. */
 export interface FailedRead {
   readonly partition: string;
   readonly segment: number;
-  /** Whether metadata still names the object that was read. */
+  /** Whether metadata still references the object that was read. */
   readonly isCurrent: () => boolean;
-  /** Repeats the read. ⛔ The same read: another block of a damaged object may be intact. */
+  /** Retries the read. ⛔ It must read the same range, because other blocks of a corrupt object may be intact. */
   readonly retry: () => Promise<unknown>;
 }
 
-/** Tracks failed reads of offloaded segments. `bucket_reads.ts` tells it the outcome of each read. */
+/** Tracks failed reads of offloaded segments. `bucket_reads.ts` reports the outcome of each read to it. */
 export class FailedReads {
   readonly #job: BackgroundJob;
   readonly #reads: Map<string, FailedRead> = new Map();
@@ -33,8 +33,8 @@ export class FailedReads {
   constructor(jobs: BackgroundJobs) {
     this.#job = jobs.register({
       name: "offloaded-read",
-      impact: "segments can't be read from the bucket, and their consumers wait",
-      advice: 'Restore the object, or the access to the bucket. See "Old data" in OPERATIONS.md',
+      impact: "segments cannot be read from the bucket, so their consumers are blocked",
+      advice: 'Restore the object or access to the bucket. See "Old data" in OPERATIONS.md',
       graceMs: GRACE_MS,
     });
   }
@@ -56,7 +56,7 @@ export class FailedReads {
 
   async #retryAll(): Promise<void> {
     await Promise.all([...this.#reads].map(async ([subject, { isCurrent, retry }]) => {
-      // The first retries are quick. A damaged object may stay for days, and each retry reads megabytes.
+      // Back off exponentially, because an object may stay corrupt for days and each retry reads megabytes.
       if (isCurrent() && this.#job.isBackingOff(subject, { stepMs: 500, doublingsMax: 6 })) return;
       if (!isCurrent() || await this.#job.run(retry, subject)) this.#reads.delete(subject);
     }));

@@ -1,5 +1,5 @@
 /**
- * Looks up logs by their names where metadata has only a folded range, for the sweep and the verification.
+ * Looks up segments inside folded ranges by reading their manifests. The sweep and the verification use it.
  *
  * @module
  */
@@ -17,17 +17,17 @@ import type { ObjectSource } from "./data_object.ts";
 import { type Folded, readRange } from "./manifest.ts";
 import { isUnusable } from "./object_check.ts";
 
-/** Manifests that are kept. A list of the bucket has the objects of one range together. */
+/** Maximum number of cached manifests. Few are needed, because a listing returns a range's objects consecutively. */
 const MANIFESTS_MAX = 64;
 
-/** One log of a segment. */
+/** Identifies one generation of a segment. */
 export interface LogId {
   readonly partition: string;
   readonly segment: number;
   readonly generation?: number | undefined;
 }
 
-/** One state of metadata, and the manifests that it names. */
+/** One metadata state, with a cache of the manifests that it references. */
 export class FoldedLogs {
   readonly state: MetadataState;
   readonly #source: ObjectSource & { folder: string };
@@ -39,10 +39,10 @@ export class FoldedLogs {
   }
 
   /**
-   * Like `MetadataState.isGone()`, also within folded ranges. ⛔ F2. It returns `null` in a range whose manifest is missing or
-   * damaged: nothing there may be deleted.
+   * Like `MetadataState.isGone()`, but also resolves folded ranges. ⛔ F2. Returns `null` if the range's manifest is
+   * missing or corrupt. Nothing in such a range may be deleted.
    *
-   * @throws {ObjectStoreError} if the bucket doesn't answer.
+   * @throws {ObjectStoreError} if the bucket is unavailable.
    */
   async isGone(id: LogId): Promise<boolean | null> {
     const partition = this.state.partitions.get(id.partition);
@@ -56,7 +56,7 @@ export class FoldedLogs {
     return segment === undefined || isPassed(partition, segment, id.generation ?? 0);
   }
 
-  /** The folded segment that has this log; `undefined`: there is none, or its manifest is missing or damaged. */
+  /** Returns the folded segment with this id, or `undefined` if there is none or its manifest is unreadable. */
   async find(id: LogId): Promise<SegmentInfo | undefined> {
     const partition = this.state.partitions.get(id.partition);
     const range = partition && foldedRangeOf(partition, id.segment);
@@ -70,7 +70,7 @@ export class FoldedLogs {
     return known;
   }
 
-  /** An old state may name a folder that was deleted after its objects were copied. */
+  /** Also tries the current folder, because an old state may reference a folder that was copied and then deleted. */
   async #load(folded: Folded): Promise<RangeSegments | null> {
     for (const folder of new Set([folded.range.stored!, this.#source.folder])) {
       try {

@@ -1,6 +1,6 @@
 /**
- * What a partition's leader does with folded ranges (`metadata/folds.ts`): it folds offloaded segments, trims a range when
- * retention has reached it, and unfolds one whose segments must return to the disks or be compacted. `tiers.ts` runs this.
+ * The partition leader's work on folded ranges (`metadata/folds.ts`). It folds offloaded segments into segment
+ * manifests, applies retention within a range, and unfolds a range for rehydration or compaction. `tiers.ts` runs it.
  *
  * @module
  */
@@ -37,13 +37,13 @@ import { encodeManifest, type Folded, readManifest, readRange } from "./manifest
 import { manifestObjectName } from "./names.ts";
 import { isUnusable } from "./object_check.ts";
 
-/** No further range is unfolded for the way back to the disks while this number of segments waits for its copies. */
+/** Number of segments awaiting rehydration at which no further range is unfolded for rehydration. */
 const RETURNING_MAX = 10_000;
 
-/** The sizes of folds. */
+/** Size limits for folds. */
 export type FoldBounds = Pick<BucketBounds, "foldEntriesMin" | "manifestSegmentsMax">;
 
-/** What {@link Folding} needs. */
+/** Dependencies of {@link Folding}. */
 export interface FoldingParts extends ObjectSource {
   store: Pick<ObjectStore, "get" | "put">;
   metadata: Pick<Metadata, "propose" | "state">;
@@ -52,26 +52,26 @@ export interface FoldingParts extends ObjectSource {
   bounds: FoldBounds;
 }
 
-/** An entry of a partition that something is to be done for. */
+/** A segment or folded range that is due for background work. */
 export interface Due {
   readonly partition: PartitionInfo;
   readonly segment: SegmentInfo;
 }
 
-/** Its message names no topic, so everybody who may ask `check` may see it. */
+/** An error whose message contains no topic name, so it can be shown to any user who may run `check`. */
 export class ReportedError extends Error {}
 
-/** Finds the work in the partitions that this node leads, and does one piece of it at each call. */
+/** Finds due work in the partitions that this node leads, and performs one unit of it per call. */
 export class Folding {
   readonly #parts: FoldingParts;
-  /** Short ranges whose manifests are lost. They must not keep the segments after them in metadata. */
+  /** Small ranges whose manifests are lost. They are skipped, so that later segments can still be folded. */
   readonly #unreadable: WeakSet<SegmentInfo> = new WeakSet();
 
   constructor(parts: FoldingParts) {
     this.#parts = parts;
   }
 
-  /** The first entry of each partition's next fold. */
+  /** Returns the first entry of each partition's next fold. */
   findFoldable(folder: string): Promise<Due[]> {
     return this.#find((partition) =>
       localRetentionOf(partition.topic) === null ? undefined : this.#nextRun(partition, folder)?.[0]
@@ -88,13 +88,13 @@ export class Folding {
     const id = { partition: partitionName, sequence, sha256 };
     const name = manifestObjectName(folder, { ...id, topicEpoch });
     await this.#parts.store.put(name, bytes);
-    // ⛔ F1. After the command, only the manifest knows these segments.
+    // ⛔ F1. Read the manifest back, because after the command it is the only record of these segments.
     await readManifest(this.#parts, { name, sha256 });
     const replaced = entries.map((entry) => ({ ...entry, sha256: entry.sha256! }));
     await this.#parts.metadata.propose({ kind: "foldSegments", ...id, folder, replaced });
   }
 
-  /** The decoded rows die here. If they lived until the end of the fold, they would reach the old generation. */
+  /** Encodes the manifest. In a separate method, the decoded rows are freed before they reach the old generation. */
   async #encode(
     partition: PartitionInfo,
     { entries, run }: { run: readonly SegmentInfo[]; entries: readonly FoldedSegment[] },
@@ -124,7 +124,7 @@ export class Folding {
     });
   }
 
-  /** The ranges whose first segment can be deleted. Retention deletes whole ranges, and all before them, by itself. */
+  /** Returns the ranges whose first segment has expired. Regular retention deletes the fully expired ranges. */
   findExpired(): Promise<Due[]> {
     return this.#find((partition) => {
       const range = partition.segments[0]!;
@@ -133,7 +133,7 @@ export class Folding {
     });
   }
 
-  /** Deletes the expired segments of the range from metadata. The manifest stays as it is. */
+  /** Removes the expired segments of the range from metadata. The manifest is not modified. */
   async trim({ partition, segment }: Due): Promise<void> {
     const range = segment as FoldedRange;
     const all = (await readRange(this.#parts, { partition, range })).all();
@@ -148,7 +148,7 @@ export class Folding {
     });
   }
 
-  /** What retention says if the partition's first entry is replaced by these. 0: this node no longer leads it. */
+  /** Evaluates retention with the first entry replaced by `first`. Returns 0 if this node is no longer the leader. */
   #firstRetained(partition: PartitionInfo, first: readonly SegmentInfo[]): number {
     const { clock, segments } = this.#parts, led = segments.led(partition.name);
     if (led === undefined) return 0;
@@ -159,7 +159,7 @@ export class Folding {
     );
   }
 
-  /** The newest range of each partition that must be unfolded. Those that return to the disks wait for earlier ones. */
+  /** Returns each partition's newest range that must be unfolded. Rehydration is limited by {@link RETURNING_MAX}. */
   async findNeeded(): Promise<Due[]> {
     const { clock, metadata } = this.#parts;
     const found = await this.#find((partition) => {
@@ -182,11 +182,11 @@ export class Folding {
     });
   }
 
-  /** Puts the segments of the range back into metadata. */
+  /** Replaces the range in metadata with its segments. */
   async unfold({ partition, segment }: Due): Promise<void> {
     const range = segment as FoldedRange;
     if (estimatedSnapshotBytes(this.#parts.metadata.state) >= METADATA_WARNING_BYTES) {
-      throw new ReportedError("metadata has no room for more segments");
+      throw new ReportedError("metadata is too large to unfold more segments");
     }
     const segments = (await readRange(this.#parts, { partition, range }))
       .all() as UnfoldedSegment[];
@@ -213,7 +213,7 @@ export class Folding {
   }
 }
 
-/** The oldest adjacent entries that are worth a fold: there are enough of them, or the next one doesn't fit. */
+/** Returns the oldest run of adjacent entries to fold: one that is long enough, or that fills a manifest. */
 export function nextRunOf(
   entries: readonly SegmentInfo[],
   { foldEntriesMin, isFoldable, manifestSegmentsMax }: FoldBounds & {
@@ -221,7 +221,7 @@ export function nextRunOf(
   },
 ): SegmentInfo[] | null {
   let run: SegmentInfo[] = [], count = 0;
-  // The open segment ends the last run.
+  // The open segment is never foldable, so it terminates the last run.
   for (const entry of entries) {
     const mayJoin = isFoldable(entry);
     if (!mayJoin || count + segmentCountOf(entry) > manifestSegmentsMax) {
@@ -235,7 +235,7 @@ export function nextRunOf(
   return null;
 }
 
-/** The range as two entries, for retention: its first segment, and the rest. */
+/** Splits a range into its first segment and the remainder, for evaluating retention. */
 function splitFirst(range: FoldedRange): SegmentInfo[] {
   const { first } = range.manifest;
   return [{ ...range, ...first }, {

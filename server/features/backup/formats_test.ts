@@ -11,7 +11,7 @@ import {
   checkObjectName,
   concatBytes,
   type ObjectRange,
-  placeOf,
+  resolveRange,
 } from "../../../world/mod.ts";
 import { sha256InBackground } from "../../../world/real/mod.ts";
 import {
@@ -39,13 +39,13 @@ const UNCHECKED = { name: "o", sha256: null };
 
 function sourceOf(object: Uint8Array): ObjectSource {
   const get = (name: string, range: ObjectRange) => {
-    const lengthBytes = object.length, { start, end } = placeOf(range, { name, lengthBytes });
+    const lengthBytes = object.length, { start, end } = resolveRange(range, { name, lengthBytes });
     return Promise.resolve({ bytes: object.slice(start, end), lengthBytes });
   };
   return { crc32c, store: { get } };
 }
 
-/** Eight batches of two messages and 300 kB, each with a control record behind it. */
+/** Eight batches of two messages and 300 kB, each followed by a control record. */
 function segmentObject(positionsPerRead: number): { object: Uint8Array; records: Uint8Array } {
   const records = new RecordBatchBuilder();
   for (let i = 0; i < 8; i++) {
@@ -64,13 +64,13 @@ function segmentObject(positionsPerRead: number): { object: Uint8Array; records:
   return { object, records: records.bytes };
 }
 
-Deno.test("names of objects are parsed to what they were made of", () => {
+Deno.test("object names round-trip through their parsers", () => {
   for (const partition of ["orders", "orders/3", "$offsets", ".hidden/1", "internal"]) {
     const id = { ...ID, partition };
     checkObjectName(segmentObjectName("c", id));
     assert.deepEqual(parseSegmentObjectName(segmentObjectName("c", id)), id);
-    const piece = { partition, topicEpoch: 4, segment: 5, from: 6, to: 7 };
-    assert.deepEqual(parseTailName(chunkObjectName("c", piece)), { kind: "pieces", piece });
+    const chunk = { partition, topicEpoch: 4, segment: 5, from: 6, to: 7 };
+    assert.deepEqual(parseTailName(chunkObjectName("c", chunk)), { kind: "pieces", chunk });
   }
   assert.equal(segmentObjectName("c", ID), "c/segments/orders~1/3/0000000057-900-0");
   const shared = { timeMs: Date.UTC(2026, 11, 22, 10, 1, 7, 5), writer: "n2-6f3a91c0" };
@@ -81,11 +81,11 @@ Deno.test("names of objects are parsed to what they were made of", () => {
     assert.deepEqual(parseRestorePointName(restorePointObjectName("c", name)), name);
   }
   for (const parse of [parseRestorePointName, parseTailName, parseSegmentObjectName]) {
-    assert.equal(parse("c/moments/notes.txt"), null);
+    assert.equal(parse("c/restore-points/notes.txt"), null);
   }
 });
 
-Deno.test("a segment's object is the same however its log was read, and returns the records", async () => {
+Deno.test("a segment object is independent of the read sizes, and returns its records", async () => {
   const { object, records } = segmentObject(24);
   assert.deepEqual(segmentObject(3).object, object);
   assert.equal(decodeSegmentHeader(object).baseOffset, 900);
@@ -100,24 +100,24 @@ Deno.test("a segment's object is the same however its log was read, and returns 
   const read = await readBlocks(sourceOf(object), "o", blocks);
   assert.deepEqual(concatBytes(read.map(({ bytes }) => bytes)), records);
   object[blocks[1]!.at + 50]! ^= 1;
-  await assert.rejects(readBlocks(sourceOf(object), "o", blocks), /wrong checksum/);
+  await assert.rejects(readBlocks(sourceOf(object), "o", blocks), /checksum mismatch/);
   object[object.length - 20]! ^= 1;
-  await assert.rejects(readSegmentIndex(sourceOf(object), UNCHECKED), /wrong checksum/);
+  await assert.rejects(readSegmentIndex(sourceOf(object), UNCHECKED), /checksum mismatch/);
   await assert.rejects(readSegmentIndex(sourceOf(object.subarray(0, 5)), UNCHECKED), /no index/);
 });
 
-Deno.test("a segment's object is refused if it was changed with valid CRCs", async () => {
+Deno.test("a segment object that was modified with valid CRCs is rejected", async () => {
   const { object } = segmentObject(24);
   const { blocks, sha256 } = await readSegmentIndex(sourceOf(object), UNCHECKED);
   const source = { ...sourceOf(forgedSegment(object)), sha256: sha256InBackground };
-  await assert.rejects(readBlocks(source, "o", [blocks[0]!]), /wrong SHA-256/);
+  await assert.rejects(readBlocks(source, "o", [blocks[0]!]), /SHA-256 mismatch/);
   assert.equal((await readBlocks(source, "o", [blocks[1]!])).length, 1);
   const whole = sourceOf(forgedSegment(object, { withIndex: true }));
   await readBlocks(whole, "o", (await readSegmentIndex(whole, UNCHECKED)).blocks);
   await assert.rejects(readSegmentIndex(whole, { name: "o", sha256 }), /was replaced/);
 });
 
-Deno.test("an index that claims a huge size, or other records than there are, is refused", async () => {
+Deno.test("an index with an excessive size or wrong record counts is rejected", async () => {
   const trailer = new ByteWriter().u32(200_000_000).u32(0).view;
   const get = (_: string, range: ObjectRange) => {
     assert.ok(bytesMaxOf(range) < 1_000_000);
@@ -128,13 +128,13 @@ Deno.test("an index that claims a huge size, or other records than there are, is
   const [block] = (await readSegmentIndex(source, UNCHECKED)).blocks;
   await assert.rejects(
     readBlocks(source, "o", [{ ...block!, count: 2 ** 40 }]),
-    /doesn't have the records/,
+    /do not match the index/,
   );
 });
 
-Deno.test("a restore point above the size limit is damaged, and is not read", async () => {
+Deno.test("a restore point above the size limit is reported as corrupt without being read", async () => {
   const get = (name: string, range: ObjectRange) =>
-    Promise.resolve().then(() => placeOf(range, { name, lengthBytes: 200e6 })).then(() =>
+    Promise.resolve().then(() => resolveRange(range, { name, lengthBytes: 200e6 })).then(() =>
       assert.fail("it is read")
     );
   await assert.rejects(readRestorePoint({ crc32c, store: { get } }, "o"), {
@@ -143,7 +143,7 @@ Deno.test("a restore point above the size limit is damaged, and is not read", as
   });
 });
 
-Deno.test("a tail object's index is read also if it is longer than the first read", async () => {
+Deno.test("a tail object's index can be larger than the first read", async () => {
   const writer = new DataObjectWriter(null, crc32c), parts = [writer.start];
   for (let i = 0; i < 2000; i++) {
     const records = new RecordBatchBuilder(16);
@@ -154,13 +154,13 @@ Deno.test("a tail object's index is read also if it is longer than the first rea
     parts.push(bytes);
   }
   const source = sourceOf(concatBytes([...parts, writer.end()]));
-  const pieces = await readTailIndex(source, "o");
-  assert.equal(pieces.length, 2000);
-  assert.equal(pieces[1999]!.partition, "orders/2000");
-  assert.deepEqual((await readBlocks(source, "o", [pieces[7]!]))[0]!.bytes, parts[8]);
+  const chunks = await readTailIndex(source, "o");
+  assert.equal(chunks.length, 2000);
+  assert.equal(chunks[1999]!.partition, "orders/2000");
+  assert.deepEqual((await readBlocks(source, "o", [chunks[7]!]))[0]!.bytes, parts[8]);
 });
 
-Deno.test("a moment is read as it was written, with about 12 bytes for a partition", async () => {
+Deno.test("a restore point round-trips, and uses about 12 bytes per partition", async () => {
   const second = { segment: 57, position: 2 ** 40, offset: 300 };
   const partitions = Array.from({ length: 1000 }, (_, i) => ({
     name: i === 0 ? "orders" : i === 999 ? "$offsets" : `orders/${i}`,
@@ -171,7 +171,7 @@ Deno.test("a moment is read as it was written, with about 12 bytes for a partiti
     firstSegment: i % 2,
     isUnresponsive: i === 7,
   }));
-  const moment: RestorePoint = {
+  const restorePoint: RestorePoint = {
     timeMs: 2,
     startMs: 1,
     snapshotIndex: 3,
@@ -181,9 +181,9 @@ Deno.test("a moment is read as it was written, with about 12 bytes for a partiti
     commands: [{ index: 4, bytes: Uint8Array.of(1, 2) }],
     tails: ["tail/minutes/x"],
   };
-  const object = encodeRestorePoint(moment);
+  const object = encodeRestorePoint(restorePoint);
   assert.ok(object.length < 14_000);
-  assert.deepEqual(await readRestorePoint(sourceOf(object), "o"), moment);
+  assert.deepEqual(await readRestorePoint(sourceOf(object), "o"), restorePoint);
   object[30]! ^= 1;
-  await assert.rejects(readRestorePoint(sourceOf(object), "o"), /wrong checksum/);
+  await assert.rejects(readRestorePoint(sourceOf(object), "o"), /checksum mismatch/);
 });

@@ -1,10 +1,11 @@
 /**
- * The bucket as the parts of a node use it. The guard lets calls through only to the right bucket, and finds out what is wrong
- * with it.
+ * Guards all access to the bucket. It allows requests only after verifying the bucket's identity, and diagnoses
+ * problems with the bucket.
  *
- * - **The right bucket** has `cluster.json` in the cluster's folder. A cluster that has stored nothing yet creates it.
- * - **A probe** is written, read and deleted at the start, once a day, and after calls have failed.
- * - **Each node leaves an object**, and looks for those of the others. If it finds one missing, they don't share the bucket.
+ * - **Identity.** The correct bucket has `cluster.json` in the cluster's folder. A cluster without uploads creates it.
+ * - **Health.** A probe object is written, read and deleted at startup, once a day, and after failed requests.
+ * - **Sharing.** Each node writes a marker object and looks for those of its peers. A missing marker means that the
+ *   nodes use different buckets.
  *
  * @module
  */
@@ -28,40 +29,40 @@ import { clusterObjectName, probeObjectName } from "./names.ts";
 import type { ObjectBuilder } from "./object_builder.ts";
 
 const PROBE_EVERY_MS = 86_400_000;
-/** A node's object that is so old belongs to a node epoch that has ended, milliseconds. */
+/** Age at which a marker object is assumed to belong to a past node epoch, in milliseconds. */
 const ABANDONED_MS = 3 * PROBE_EVERY_MS;
-/** A node that uses the bucket looks for `cluster.json` again after so many rounds: a disk can be unmounted. */
+/** Number of backup cycles after which `cluster.json` is checked again, in case a volume was unmounted. */
 const ACCEPTED_CYCLES = 10;
-/** The first pause before another look, as a share of a round. It doubles, up to a whole round. */
+/** Initial backoff between checks, as a fraction of a backup cycle. It doubles up to one cycle. */
 const FIRST_BACKOFF_CYCLES = 1 / 64;
-/** The time for another node to start and leave its object, milliseconds. */
+/** Time allowed for a peer to start and write its marker object, in milliseconds. */
 const OTHERS_MS = 15_000;
 
 const ADVICE: Readonly<Partial<Record<ObjectStoreErrorKind, string>>> = {
-  denied: "Check its credentials, and its rights to write, read and list there",
+  denied: "Check the credentials, and their permissions to write, read and list objects",
   noBucket:
-    "Check the name in --bucket, or the mount. Walrus creates neither a bucket nor a directory. " +
-    "If the bucket was emptied for good, run: walrus cli new-backup-folder",
+    "Check the name in --bucket, or the mount. Walrus does not create the bucket or directory. " +
+    "If the bucket was emptied permanently, run: walrus cli new-backup-folder",
 };
 const FULL_ADVICE =
-  "If the bucket is full, raise its quota, or lower backup.retention.ms: the sweep then deletes older restore points";
-/** Matches the errors of a full bucket or disk. It only chooses the advice: the sweep doesn't depend on it. */
+  "If the bucket is full, raise its quota, or lower backup.retention.ms to delete older restore points";
+/** Matches the errors of a full bucket or disk. It only selects the advice, and does not affect the sweep. */
 const FULL_ERROR = /quota|storage ?full|no space|cap exceeded|\b507\b/i;
 const OUTAGE_ADVICE =
-  "Check the network, and AWS_ENDPOINT_URL_S3 or the mount. Appends go on, and the backup catches up";
+  "Check the network, and AWS_ENDPOINT_URL_S3 or the mount. Appends are not affected, and the backup will catch up";
 
-/** What a node knows of its own way to the bucket. */
+/** The health of one node's access to the bucket. */
 export interface BucketHealth {
   url: string;
-  /** Why the node can't use it; `null`: it can. */
+  /** Why the node cannot use the bucket, or `null` if it can. */
   problem: { text: string; advice: string } | null;
-  /** Settings of the bucket that do harm, but don't stop the backup. */
+  /** Harmful bucket settings that do not stop the backup. */
   warnings: string[];
-  /** Nodes that run, and whose probes this one doesn't find there. */
+  /** Live nodes whose marker objects are missing from this node's bucket. */
   unseenNodes: number[];
 }
 
-/** What the guard needs. */
+/** Dependencies of {@link BucketGuard}. */
 export interface BucketGuardParts {
   random: Random;
   store: ObjectStore;
@@ -75,40 +76,40 @@ export interface BucketGuardParts {
   everyMs: number;
 }
 
-/** The bucket lacks a folder that metadata names. */
+/** The bucket lacks a folder that metadata references. */
 class WrongBucketError extends ObjectStoreError {
   constructor(url: string, folder: string) {
-    const text = `${url} lacks the folder ${folder}, in which this cluster has stored data`;
-    const advice = "Check the name in --bucket, or the mount. If that data is gone for good, " +
+    const text = `${url} is missing the folder ${folder}, in which this cluster has stored data`;
+    const advice = "Check the name in --bucket, or the mount. If that data is permanently lost, " +
       `create the empty object ${clusterObjectName(folder)} there. ` +
       "To start a new backup instead, run: walrus cli new-backup-folder";
     super("noBucket", text, { advice });
   }
 }
 
-/** One per node. */
+/** Wraps the node's object store. Owns the identity check, the health probes and the bucket metrics. */
 export class BucketGuard {
-  /** For all other parts. Calls fail while the bucket isn't known to be the right one. */
+  /** The guarded store that all other components use. Requests fail until the bucket's identity is verified. */
   readonly store: ObjectStore;
   readonly #parts: BucketGuardParts;
   readonly #counts = { calls: 0, failedCalls: 0, uploadedBytes: 0, downloadedBytes: 0 };
-  /** The latest look for `cluster.json`, and until when its result holds. */
+  /** The latest check for `cluster.json`, and the time at which its result expires. */
   #acceptance = { done: Promise.resolve(), endMs: -Infinity };
-  /** The folder of `#acceptance`, `#others` and the last probe. */
+  /** The folder to which `#acceptance`, `#others` and the last probe apply. */
   #folder: string;
   #wasAccepted = false;
   #problem: BucketHealth["problem"] = null;
   #warnings: string[] = [];
   #probedMs = -Infinity;
   #isProbeDue = true;
-  /** By node: its epoch, since when it is looked for, and whether it is found or overdue. */
+  /** State of the search for each peer's marker object. `sinceMs` is the start of the search. */
   readonly #others = new Map<
     number,
     { nodeEpoch: string; sinceMs: number; state: "sought" | "found" | "overdue" }
   >();
   #timer: Timer | null = null;
   #failures = 0;
-  #state: "idle" | "looking" | "stopped" = "idle";
+  #state: "idle" | "checking" | "stopped" = "idle";
   readonly metrics: Metrics = [
     defineRowMetrics({ rows: () => [this.#counts] }, {
       walrus_bucket_up: gauge(
@@ -116,7 +117,7 @@ export class BucketGuard {
         () => this.health.problem === null,
       ),
       walrus_bucket_mismatched_nodes: gauge(
-        "Live nodes whose probe objects are missing in this node's bucket: they use another one.",
+        "Live nodes whose probe objects are missing from this node's bucket.",
         () => this.health.unseenNodes.length,
       ),
       walrus_bucket_operations_total: counter("Operations on the bucket.", (c) => c.calls),
@@ -135,9 +136,9 @@ export class BucketGuard {
     const { store } = parts;
     const counts = this.#counts;
     async function* counted(body: AsyncIterable<Uint8Array>) {
-      for await (const piece of body) {
-        counts.uploadedBytes += piece.length;
-        yield piece;
+      for await (const chunk of body) {
+        counts.uploadedBytes += chunk.length;
+        yield chunk;
       }
     }
     this.store = {
@@ -162,7 +163,7 @@ export class BucketGuard {
     };
   }
 
-  /** Returns a builder whose writes pass the guard, like those of {@link store}. */
+  /** Wraps a builder so that its writes pass through the guard, like those of {@link store}. */
   guarded(build: ObjectBuilder): ObjectBuilder {
     return async (plan, target) => {
       if (target === null) return await build(plan, null);
@@ -171,7 +172,7 @@ export class BucketGuard {
     };
   }
 
-  /** For the node's status. */
+  /** The bucket's health, for the node's status report. */
   get health(): BucketHealth {
     this.#followFolder();
     return {
@@ -183,15 +184,15 @@ export class BucketGuard {
     };
   }
 
-  /** Why not all nodes that run are known to have this node's bucket; `null`: they are. */
+  /** `null` if all live nodes are confirmed to share this node's bucket, otherwise the reason. */
   get notSharedReason(): string | null {
     this.#followFolder();
     const [other] = this.#unfound();
-    return other ? `it is not known that node ${other.id} has the same bucket` : null;
+    return other ? `node ${other.id} is not confirmed to use the same bucket` : null;
   }
 
   start(): void {
-    this.#lookAfter(0);
+    this.#scheduleCheck(0);
   }
 
   stop(): void {
@@ -199,12 +200,12 @@ export class BucketGuard {
     this.#timer?.cancel();
   }
 
-  /** The next call looks for `cluster.json` first. */
+  /** Makes the next request check for `cluster.json` first. */
   recheck(): void {
     this.#acceptance = { done: Promise.resolve(), endMs: -Infinity };
   }
 
-  /** Begins anew if the backup has moved. Returns whether it has. */
+  /** Resets the state if the backup has moved to another folder. Returns whether it has. */
   #followFolder(): boolean {
     const folder = backupFolderOf(this.#parts.metadata.state, this.#parts.clusterId);
     if (folder === this.#folder) return false;
@@ -213,18 +214,18 @@ export class BucketGuard {
     this.#others.clear();
     this.#isProbeDue = true;
     this.recheck();
-    this.#lookAfter(0);
+    this.#scheduleCheck(0);
     return true;
   }
 
-  /** A node has joined, left or restarted. */
+  /** Called when a node has joined, left or restarted. */
   nodesChanged(): void {
     const { nodes } = this.#parts.metadata.state;
     for (const id of this.#others.keys()) if (!nodes.has(id)) this.#others.delete(id);
     const isNew = ({ id, nodeEpoch }: NodeInfo) => this.#others.get(id)?.nodeEpoch !== nodeEpoch;
     if (!this.#unfound({ isDeadToo: true }).some(isNew)) return;
     this.#failures = 0;
-    this.#lookAfter(this.#nextBackoffMs());
+    this.#scheduleCheck(this.#nextBackoffMs());
   }
 
   async #call<T>(work: () => Promise<T>): Promise<T> {
@@ -239,12 +240,12 @@ export class BucketGuard {
     }
   }
 
-  /** A probe tells a single failure from a bucket that can't be used. */
+  /** Schedules a probe, which distinguishes an isolated failure from an unusable bucket. */
   #callFailed(): void {
     this.#counts.failedCalls++;
     if (this.#isProbeDue) return;
     this.#isProbeDue = true;
-    this.#lookAfter(this.#probedMs + this.#parts.everyMs - this.#parts.clock.nowMs());
+    this.#scheduleCheck(this.#probedMs + this.#parts.everyMs - this.#parts.clock.nowMs());
   }
 
   #mustBeAccepted(): Promise<void> {
@@ -253,13 +254,13 @@ export class BucketGuard {
     if (clock.nowMs() < this.#acceptance.endMs) return this.#acceptance.done;
     const acceptance = this.#acceptance = { done: this.#accept(), endMs: Infinity };
     acceptance.done.then(() => ACCEPTED_CYCLES, () => FIRST_BACKOFF_CYCLES)
-      .then((rounds) => acceptance.endMs = clock.nowMs() + rounds * everyMs);
+      .then((cycles) => acceptance.endMs = clock.nowMs() + cycles * everyMs);
     return acceptance.done;
   }
 
   /**
-   * ⛔ An empty folder is a new backup only for a cluster that has stored nothing. Otherwise a typing error, or a disk that
-   * isn't mounted, would look like the loss of all objects, and the backup would go on where nobody looks for it.
+   * ⛔ Accepts an empty folder only if the cluster has uploaded nothing. Otherwise a typo or an unmounted volume would
+   * look like the loss of all objects, and the backup would continue in the wrong location.
    */
   async #accept(): Promise<void> {
     const { clusterId, logger, store } = this.#parts;
@@ -267,19 +268,19 @@ export class BucketGuard {
     const found = await store.head(name);
     if (found === null) {
       const needed = await this.#neededFolders();
-      // This node's metadata was behind.
+      // The refresh may have revealed that the backup has moved.
       this.#followFolder();
       if (name !== clusterObjectName(this.#folder)) return await this.#accept();
       for (const folder of needed) {
-        // A lifecycle rule deletes `cluster.json` first, since it is the oldest object.
+        // Accept any object as evidence. A lifecycle rule expires `cluster.json` first, because it is the oldest.
         const isThere = await store.head(clusterObjectName(folder)) !== null ||
           (await store.list(`${folder}/`)).objects.length > 0;
         if (!isThere) throw new WrongBucketError(store.url, folder);
       }
-      if (this.#wasAccepted) logger.log("warn", "the bucket has lost an object", { object: name });
+      if (this.#wasAccepted) logger.log("warn", "bucket object is missing", { object: name });
     }
     if (found === null || found.lengthBytes === 0) {
-      // Without a time: several nodes may write it, and a name has one content.
+      // No timestamp, because several nodes may write this object and its content must be identical.
       const bytes = jsonBytes({ format: BUCKET_FORMAT, clusterId });
       await store.put(name, bytes, { isCreateOnly: found === null }).catch((error) => {
         if (!isObjectStoreError(error, "exists")) throw error;
@@ -288,11 +289,11 @@ export class BucketGuard {
     this.#wasAccepted ||= name === clusterObjectName(this.#folder);
   }
 
-  /** The cluster's own, if it has used it. After a restore, also those that have the only copy of a segment. */
+  /** Returns the folders that must exist: the cluster's own if it was used, and any that has offloaded segments. */
   async #neededFolders(): Promise<Set<string>> {
     const { metadata } = this.#parts;
     await metadata.refresh().catch(() => {
-      throw new ObjectStoreError("unavailable", "a first use needs a majority of the nodes");
+      throw new ObjectStoreError("unavailable", "the first use of a bucket requires a quorum");
     });
     const folders = new Set(this.#wasAccepted ? [this.#folder] : []);
     for (const { segments } of metadata.state.partitions.values()) {
@@ -303,10 +304,10 @@ export class BucketGuard {
     return folders;
   }
 
-  #lookAfter(delayMs: number): void {
+  #scheduleCheck(delayMs: number): void {
     if (this.#state !== "idle") return;
     this.#timer?.cancel();
-    this.#timer = this.#parts.clock.after(Math.max(0, delayMs), () => void this.#look());
+    this.#timer = this.#parts.clock.after(Math.max(0, delayMs), () => void this.#check());
   }
 
   #nextBackoffMs(): number {
@@ -315,18 +316,18 @@ export class BucketGuard {
     return backoff.delayMs(++this.#failures, random);
   }
 
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     const { clock, everyMs } = this.#parts;
-    this.#state = "looking";
+    this.#state = "checking";
     if (this.#isProbeDue || clock.nowMs() >= this.#probedMs + PROBE_EVERY_MS) await this.#probe();
     if (this.#problem === null) await this.#seekOthers().catch(() => this.#callFailed());
-    if (this.#state !== "looking") return;
+    if (this.#state !== "checking") return;
     this.#state = "idle";
     if (this.#problem !== null || this.#unfound({ isDeadToo: true }).length > 0) {
-      return this.#lookAfter(this.#nextBackoffMs());
+      return this.#scheduleCheck(this.#nextBackoffMs());
     }
     this.#failures = 0;
-    this.#lookAfter(this.#probedMs + (this.#isProbeDue ? everyMs : PROBE_EVERY_MS) - clock.nowMs());
+    this.#scheduleCheck(this.#probedMs + (this.#isProbeDue ? everyMs : PROBE_EVERY_MS) - clock.nowMs());
   }
 
   async #probe(): Promise<void> {
@@ -347,23 +348,23 @@ export class BucketGuard {
     if (this.#problem !== null) {
       const { advice, text } = this.#problem;
       if (advice === before.problem?.advice) return;
-      return logger.log("warn", `the bucket can't be used: ${text}. ${advice}`);
+      return logger.log("warn", `the bucket is unusable: ${text}. ${advice}`);
     }
     if (before.problem !== null || before.ms === -Infinity) {
-      logger.log("info", "the bucket works", { url: store.url });
+      logger.log("info", "the bucket is available", { url: store.url });
     }
     for (const warning of this.#warnings) {
-      if (!before.warnings.includes(warning)) logger.log("warn", `in the bucket, ${warning}`);
+      if (!before.warnings.includes(warning)) logger.log("warn", `bucket settings: ${warning}`);
     }
   }
 
-  /** Leaves this node's object. Returns what is wrong, but doesn't stop the backup. */
+  /** Tests each operation, and writes this node's marker object. Returns warnings that do not stop the backup. */
   async #tryAllCalls(): Promise<string[]> {
     const { self, store } = this.#parts, folder = this.#folder;
     const name = probeObjectName(folder, self), scratch = `${name}-test`;
     const bytes = jsonBytes({ node: self.id });
     await store.put(scratch, bytes).catch(async (error) => {
-      // Some stores report a quota as a missing right. Then reads still work.
+      // Some object stores report an exceeded quota as access denied. Reads still succeed in that case.
       const { advice, kind, message } = error as ObjectStoreError;
       if (FULL_ERROR.test(message)) {
         throw new ObjectStoreError(kind, message, { advice: FULL_ADVICE });
@@ -374,7 +375,7 @@ export class BucketGuard {
       throw new ObjectStoreError(kind, message, { advice: both });
     });
     if ((await store.get(scratch, { bytesMax: bytes.length })).bytes.join() !== bytes.join()) {
-      throw new ObjectStoreError("unavailable", `${scratch} has other bytes than were written`);
+      throw new ObjectStoreError("unavailable", `${scratch} differs from what was written`);
     }
     await store.put(name, bytes);
     const all = await Array.fromAsync(listObjects(store, `${folder}/probes/`));
@@ -386,7 +387,7 @@ export class BucketGuard {
       for (const old of all) if (old.modifiedMs < oldMs) await store.delete(old.name);
     } catch (error) {
       if (!isObjectStoreError(error, "denied")) throw error;
-      warnings.push("nothing may be deleted, so the backup only grows");
+      warnings.push("deletes are denied, so the backup grows without limit");
     }
     return warnings;
   }
@@ -395,24 +396,24 @@ export class BucketGuard {
     const { clock, logger, self, store } = this.#parts, folder = this.#folder;
     let isAnyNew = false;
     for (const { id, nodeEpoch } of this.#unfound()) {
-      const askedMs = clock.nowMs();
+      const checkedMs = clock.nowMs();
       if (this.#others.get(id)?.nodeEpoch !== nodeEpoch) {
-        this.#others.set(id, { nodeEpoch, sinceMs: askedMs, state: "sought" });
+        this.#others.set(id, { nodeEpoch, sinceMs: checkedMs, state: "sought" });
         isAnyNew = true;
       }
       const other = this.#others.get(id)!;
       if (await store.head(probeObjectName(folder, { id, nodeEpoch }))) other.state = "found";
-      else if (other.state === "sought" && askedMs - other.sinceMs >= OTHERS_MS) {
+      else if (other.state === "sought" && checkedMs - other.sinceMs >= OTHERS_MS) {
         other.state = "overdue";
-        const text = "another node's probe is not in this node's bucket: it must be shared by all";
+        const text = "a peer's probe object is missing: configure the same bucket on all nodes";
         logger.log("warn", text, { peer: id, url: store.url });
       }
     }
-    // A node that has just started looks for this one's object, which somebody may have deleted.
+    // A newly started peer looks for this node's marker object, so rewrite the object if it was deleted.
     if (isAnyNew && !await store.head(probeObjectName(folder, self))) this.#isProbeDue = true;
   }
 
-  /** The other nodes whose objects weren't found. */
+  /** Returns the peers whose marker objects have not been found. */
   #unfound({ isDeadToo = false } = {}): NodeInfo[] {
     const { isLive, metadata, self } = this.#parts;
     return [...metadata.state.nodes.values()].filter(({ id, nodeEpoch }) => {

@@ -46,14 +46,14 @@ function setUp() {
   return { bucket, clock, dead, lines, requests, segment, start, state };
 }
 
-Deno.test("BucketGuard says in one line that the bucket works, and then is quiet for a day", async () => {
+Deno.test("BucketGuard logs once that the bucket is available, and is then idle for a day", async () => {
   const { bucket, clock, lines, requests, start } = setUp();
   const guard = start(1);
   await clock.runFor(1000);
   assert.match(guard.notSharedReason!, /node 2/);
   start(2);
   await clock.runFor(MINUTE_MS);
-  assert.deepEqual(lines, ["info the bucket works"]);
+  assert.deepEqual(lines, ["info the bucket is available"]);
   assert.deepEqual(bucket.names(), ["c/cluster.json", "c/probes/n1-r1", "c/probes/n2-r2"]);
   assert.equal(guard.notSharedReason, null);
   const before = requests();
@@ -61,7 +61,7 @@ Deno.test("BucketGuard says in one line that the bucket works, and then is quiet
   assert.equal(requests(), before);
 });
 
-Deno.test("BucketGuard finds a node that has another bucket, also after that one's restart", async () => {
+Deno.test("BucketGuard detects a node with a different bucket, including after that node restarts", async () => {
   const { bucket, clock, dead, lines, start, state } = setUp();
   const guard = start(1), shared = start(2);
   await clock.runFor(MINUTE_MS);
@@ -74,21 +74,21 @@ Deno.test("BucketGuard finds a node that has another bucket, also after that one
   assert.deepEqual(guard.health.unseenNodes, [], "it may still be starting");
   await clock.runFor(MINUTE_MS);
   assert.deepEqual(guard.health.unseenNodes, [2]);
-  assert.match(lines.join("\n"), /^info .*\nwarn another node's probe is not .*$/);
+  assert.match(lines.join("\n"), /^info .*\nwarn a peer's probe object is missing: .*$/);
   dead.add(2);
   assert.deepEqual([guard.health.unseenNodes, guard.notSharedReason], [[], null]);
   await clock.runFor(5 * DAY_MS);
   assert.deepEqual(bucket.names("c/probes/"), ["c/probes/n1-r1"], "old ones are deleted");
 });
 
-Deno.test("BucketGuard refuses a bucket without the folder that has the cluster's data", async () => {
+Deno.test("BucketGuard rejects a bucket that lacks the folder with the cluster's data", async () => {
   const { bucket, clock, lines, segment, start } = setUp();
   segment.stored = "c";
   const { store } = start(1);
   await clock.runFor(10 * MINUTE_MS);
   assert.equal(lines.length, 1);
-  assert.match(lines[0]!, /can't be used: s3:\/\/simulated lacks the folder c, .*Check the name/);
-  // Not "missing", and no empty list: nothing is known to be gone.
+  assert.match(lines[0]!, /is unusable: s3:\/\/simulated is missing the folder c, .*Check the name/);
+  // The result must not be "missing" or an empty listing, because no object is known to be lost.
   for (
     const call of [() => store.head("c/a"), () => store.list("c/"), () => store.put("c/a", ONE)]
   ) {
@@ -98,25 +98,25 @@ Deno.test("BucketGuard refuses a bucket without the folder that has the cluster'
 
   await bucket.store().put("c/cluster.json", new Uint8Array(0));
   await clock.runFor(MINUTE_MS);
-  assert.equal(lines[1], "info the bucket works");
+  assert.equal(lines[1], "info the bucket is available");
   assert.match(
     new TextDecoder().decode((await store.get("c/cluster.json", { bytesMax: 2 ** 26 })).bytes),
     /"c"/,
   );
 });
 
-Deno.test("BucketGuard wants the old folder after a restore that has left segments there", async () => {
+Deno.test("BucketGuard requires the old folder after an in-place restore", async () => {
   const { bucket, clock, segment, start } = setUp();
   Object.assign(segment, { stored: "old", replicas: [] });
   const guard = start(1);
   await clock.runFor(MINUTE_MS);
-  assert.match(guard.health.problem!.text, /lacks the folder old/);
+  assert.match(guard.health.problem!.text, /is missing the folder old/);
   await bucket.store().put("old/cluster.json", ONE);
   await clock.runFor(MINUTE_MS);
   assert.equal(guard.health.problem, null);
 });
 
-Deno.test("BucketGuard tells an expired cluster.json from a disk that was unmounted", async () => {
+Deno.test("BucketGuard distinguishes an expired cluster.json from an unmounted volume", async () => {
   const { bucket, clock, dead, start } = setUp();
   dead.add(2);
   const { store } = start(1);
@@ -130,7 +130,7 @@ Deno.test("BucketGuard tells an expired cluster.json from a disk that was unmoun
   await assert.rejects(store.put("c/a", ONE), { kind: "noBucket" });
 });
 
-Deno.test("BucketGuard tells an outage from one failure, with one line for each change", async () => {
+Deno.test("BucketGuard distinguishes an outage from a single failure, and logs each change once", async () => {
   const { bucket, clock, dead, lines, start } = setUp();
   dead.add(2);
   const guard = start(1);
@@ -149,10 +149,10 @@ Deno.test("BucketGuard tells an outage from one failure, with one line for each 
   bucket.intercept = () => undefined;
   await clock.runFor(2 * MINUTE_MS);
   assert.deepEqual(lines.map((line) => line.replace(/:.*\. (Check \w+ \w+).*/, ": $1")), [
-    "info the bucket works",
-    "warn the bucket can't be used: Check the network",
-    "warn the bucket can't be used: Check its credentials",
-    "info the bucket works",
+    "info the bucket is available",
+    "warn the bucket is unusable: Check the network",
+    "warn the bucket is unusable: Check the credentials",
+    "info the bucket is available",
   ]);
   assert.deepEqual([
     guard.health.problem,
@@ -160,7 +160,7 @@ Deno.test("BucketGuard tells an outage from one failure, with one line for each 
   ], [null, 2]);
 });
 
-Deno.test("BucketGuard only warns of a lifecycle rule, and if nothing may be deleted", async () => {
+Deno.test("BucketGuard only warns about a lifecycle rule and denied deletes", async () => {
   const { bucket, clock, dead, lines, start } = setUp();
   dead.add(2);
   bucket.intercept = ({ kind }) => kind === "delete" ? "denied" : undefined;
@@ -169,8 +169,8 @@ Deno.test("BucketGuard only warns of a lifecycle rule, and if nothing may be del
   await clock.runFor(2 * DAY_MS);
   assert.equal(guard.health.problem, null);
   assert.deepEqual(lines, [
-    "info the bucket works",
-    'warn in the bucket, the lifecycle rule "x" deletes objects',
-    "warn in the bucket, nothing may be deleted, so the backup only grows",
+    "info the bucket is available",
+    'warn bucket settings: the lifecycle rule "x" deletes objects',
+    "warn bucket settings: deletes are denied, so the backup grows without limit",
   ]);
 });

@@ -1,13 +1,13 @@
 /**
- * Finds out what the bucket lacks of a restore point. It only reads; `verifier.ts` decides when, and repairs.
+ * Finds the missing and corrupt objects of a restore point. It only reads. `verifier.ts` schedules it, and repairs.
  *
  * | objects | what one inspection checks |
  * | ------- | -------------------------- |
  * | the restore point and its snapshot | all bytes |
- * | segments | each one is listed, readable and long enough |
+ * | segments | each is listed, readable and large enough |
  * | folded ranges | all bytes of the manifest, and its segments as above |
- * | tail objects | their indexes cover the other segments without a gap. An unchanged object's index is read only once |
- * | a random sample of both | the checksums of its blocks. The sample of a small backup is the whole backup |
+ * | tail objects | their indexes cover the other segments without gaps. An unchanged object's index is read only once |
+ * | a random sample of data objects | block checksums. For a small backup, the sample covers all objects |
  *
  * @module
  */
@@ -19,7 +19,7 @@ import type { FolderContext } from "./backup_calls.ts";
 import { reportConflict } from "./claims.ts";
 import {
   type Block,
-  type Piece,
+  type Chunk,
   readBlocks,
   readSegmentIndex,
   readTailIndex,
@@ -44,75 +44,75 @@ import type { Surveyed } from "./survey.ts";
 import { gapsIn, infoOf } from "./sweep.ts";
 import { Upload } from "./uploads.ts";
 
-/** The sample ends when it has read this many bytes. */
+/** Maximum number of bytes read for the sample. */
 const SAMPLE_BYTES_MAX = 8 * 1024 * 1024;
-/** Blocks that one request reads. The sample has one such run of each object. */
+/** Number of blocks per request. The sample reads one such run from each object. */
 const BLOCKS_PER_READ = 4;
-/** Maximum number of damaged objects that are remembered, and of missing objects that one inspection looks for. */
+/** Maximum number of corrupt objects tracked, and of missing objects reported per inspection. */
 const CORRUPT_OBJECTS_MAX = 1000;
-/** Folded ranges that are checked at the same time. More would keep their lists until they reach the old generation. */
+/** Number of folded ranges checked concurrently. With more, their listings would reach the old generation. */
 const RANGE_CONCURRENCY = 2;
 
 /** A restore point that this planner has written. */
 export interface VerificationTarget {
   readonly indexBefore: number;
-  /** Its own object, and that of its snapshot, each with the checksum at its end. */
+  /** The restore point object and its snapshot object, with their trailing checksums. */
   readonly objects: readonly { name: string; checksum: string }[];
-  /** The segments that had no object then. */
+  /** The segments that had no segment object at the time. */
   readonly surveyed: readonly Surveyed[];
   readonly partitions: ReadonlyMap<string, RestorePointPartition>;
 }
 
-/** What the bucket lacks. */
+/** The missing and corrupt data found by one inspection. */
 export interface Findings {
-  /** Of {@link VerificationTarget.objects}. */
+  /** The affected {@link VerificationTarget.objects}. */
   readonly objects: string[];
-  /** Segments that count as stored, and have replicas. */
+  /** Segments that are marked as uploaded and still have replicas. */
   readonly stored: SegmentId[];
-  /** The objects of such segments that are intact, and differ from the uploaded ones. No upload overwrites them. */
+  /** Objects of such segments that are well-formed but differ from the upload. They are never overwritten. */
   readonly replaced: string[];
-  /** Ranges of the other segments. */
+  /** Missing ranges of segments that have no segment object. */
   readonly gaps: Upload[];
-  /** The objects of offloaded segments. No node has their records. */
+  /** Objects of offloaded segments, which no node can upload again. */
   readonly missing: string[];
 }
 
-/** The state that the inspections of one planner share. */
+/** Runs the inspections of one planner, and caches their results. */
 export class Inspector {
-  /** Segments that no node can read. Restore points are written without them, and `check` reports them separately. */
+  /** Segments that no node can read. Restore points omit them, and `check` reports them separately. */
   readonly lost: WeakSet<SegmentInfo> = new WeakSet();
-  /** New tail objects, which a list may still lack. */
+  /** New tail objects that may not appear in listings yet. */
   readonly unlisted: Set<string> = new Set();
   readonly #context: FolderContext;
   readonly #signal: AbortSignal;
-  /** Objects that each inspection reads again, with the first block of the run that failed. `null`: all blocks. */
-  readonly #damaged = new BoundedMap<string, number | null>(CORRUPT_OBJECTS_MAX);
-  /** Those of them that were replaced with another valid object. */
+  /** Corrupt objects, which every inspection rereads: the first block of the failed run, or `null` for all blocks. */
+  readonly #corrupt = new BoundedMap<string, number | null>(CORRUPT_OBJECTS_MAX);
+  /** The corrupt objects that were replaced by a different well-formed object. */
   readonly #replaced: Set<string> = new Set();
-  /** The tail objects in `#covered`, each with its {@link versionOf}. `null`: it wasn't listed yet. */
+  /** The tail objects included in `#covered`, with their {@link versionOf}, or `null` if not listed yet. */
   readonly #indexed: Map<string, string | null> = new Map();
-  /** The positions that tail objects have, by {@link keyOf}: in order, and not adjacent. */
+  /** Position ranges that tail objects cover, by {@link keyOf}. The ranges are sorted and merged. */
   readonly #covered: Map<string, [from: number, to: number][]> = new Map();
 
   constructor(context: FolderContext, signal: AbortSignal) {
     this.#context = context;
     this.#signal = signal;
-    // A sample would hardly find them again.
+    // Start with the objects known to be bad, because a sample is unlikely to find them again.
     for (const name of context.metadata.state.backup.missing) {
-      if (parseManifestName(name) === null) this.#damaged.set(name, null);
+      if (parseManifestName(name) === null) this.#corrupt.set(name, null);
     }
   }
 
-  /** Whether the object had a wrong checksum when it was read last. */
-  isDamaged(name: string): boolean {
-    return this.#damaged.has(name);
+  /** Whether the last read of the object found a checksum mismatch. */
+  isCorrupt(name: string): boolean {
+    return this.#corrupt.has(name);
   }
 
   /**
-   * Inspects the bucket once. A sweep that runs meanwhile can cause findings that a second inspection doesn't have.
+   * Inspects the bucket once. A concurrent sweep can cause false findings, which a second inspection does not retry.
    *
-   * @throws {ObjectStoreError} if the bucket can't be read.
-   * @throws {RejectedError} if an object has the records of another one.
+   * @throws {ObjectStoreError} if the bucket cannot be read.
+   * @throws {RejectedError} if an object's records do not match its name.
    */
   async inspect(point: VerificationTarget): Promise<Findings> {
     const findings: Findings = { objects: [], stored: [], replaced: [], gaps: [], missing: [] };
@@ -129,14 +129,14 @@ export class Inspector {
     await this.#findFolded(absent, findings);
     await this.#findGaps(point, findings);
     if (findings.gaps.length === 0) return findings;
-    // A sweep may replace listed objects with reduced copies for a long time, so a second inspection would miss others.
+    // List the tails again now. A long sweep keeps replacing objects, so a second inspection would only miss others.
     await this.#addTails(await this.#listTails(new Sample(this.#context)));
     findings.gaps.length = 0;
     await this.#findGaps(point, findings);
     return findings;
   }
 
-  /** Returns the {@link versionOf} each readable tail object. */
+  /** Returns the {@link versionOf} of each readable tail object. */
   async #listTails(sample: Sample): Promise<Map<string, string | null>> {
     const { folder, store } = this.#context;
     const tails = new Map<string, string | null>([...this.unlisted].map((name) => [name, null]));
@@ -146,14 +146,14 @@ export class Inspector {
       tails.delete(name);
       if (object.isArchived || parseTailName(name) === null) continue;
       tails.set(name, version);
-      // Somebody has replaced it.
-      if ((this.#indexed.get(name) ?? version) !== version) this.#damaged.set(name, null);
+      // The object was replaced since it was indexed.
+      if ((this.#indexed.get(name) ?? version) !== version) this.#corrupt.set(name, null);
       sample.offer(name);
     }
     return tails;
   }
 
-  /** Returns the segments whose objects are listed. After a restore or a move, some are in earlier folders. */
+  /** Returns the segments whose objects are listed. After a restore or a move, some are in previous folders. */
   async #listSegments(sample: Sample): Promise<WeakSet<SegmentInfo>> {
     const { clock, folder: own, metadata, store } = this.#context;
     const folders = new Set([own]), listed = new WeakSet<SegmentInfo>();
@@ -173,7 +173,7 @@ export class Inspector {
     return listed;
   }
 
-  /** Returns the names of the manifests and the folded segments that the bucket lacks. It holds a few ranges at a time. */
+  /** Returns the names of missing manifests and folded segments. Only a few ranges are in memory at a time. */
   async #listRanges(sample: Sample): Promise<string[]> {
     const absent: string[] = [];
     const ranges = this.#context.metadata.state.partitions.values().flatMap((partition) =>
@@ -196,17 +196,17 @@ export class Inspector {
     await clock.turns.next("background");
     for (const segment of segments.all()) {
       const name = segmentObjectName(folder, segmentIdOf(partition, segment));
-      // A list may lack the newest objects.
+      // Fall back to a HEAD request, because a listing may omit the newest objects.
       if (mayHold(listed.get(name) ?? await store.head(name), segment)) sample.offer(name);
       else absent.push(name);
     }
     return absent;
   }
 
-  /** Adds those of the absent and the damaged objects that a folded range still needs. */
+  /** Reports the absent and corrupt objects that a folded range still references. */
   async #findFolded(absent: readonly string[], { missing }: Findings): Promise<void> {
     const { state } = this.#context.metadata, logs = new FoldedLogs(this.#context, state);
-    for (const name of new Set([...absent, ...this.#damaged.keys()])) {
+    for (const name of new Set([...absent, ...this.#corrupt.keys()])) {
       if (missing.length >= CORRUPT_OBJECTS_MAX) return;
       const manifest = parseManifestName(name), id = parseSegmentObjectName(name);
       const folder = manifest === null
@@ -219,24 +219,24 @@ export class Inspector {
 
   async #readSample({ names }: Sample): Promise<void> {
     this.#replaced.clear();
-    await forEachConcurrently([...this.#damaged], async ([name, at]) => {
+    await forEachConcurrently([...this.#corrupt], async ([name, at]) => {
       await this.#readObject(name, at);
     }, SCAN_LIMIT);
     let bytes = 0;
     for (const name of names) {
       if (bytes >= SAMPLE_BYTES_MAX) return;
-      if (!this.#damaged.has(name)) bytes += await this.#readObject(name, "any");
+      if (!this.#corrupt.has(name)) bytes += await this.#readObject(name, "any");
     }
   }
 
-  /** Reads the run of blocks that begins at `from`; `null`: all blocks. Returns the number of bytes in them. */
+  /** Reads the run of blocks that starts at `from`, or all blocks for `null`. Returns the number of bytes read. */
   async #readObject(name: string, from: number | "any" | null): Promise<number> {
     this.#signal.throwIfAborted();
     let at = 0, bytes = 0;
     try {
       const blocks = await this.#blocksOf(name), runs = Math.ceil(blocks.length / BLOCKS_PER_READ);
       at = from === "any" ? this.#context.random.below(runs || 1) * BLOCKS_PER_READ : from ?? 0;
-      // The pieces of a shared tail object are many short blocks.
+      // Read a small object completely, because a shared tail object consists of many small blocks.
       const isAll = from === null || lengthOf(blocks) <= SAMPLE_BYTES_MAX / 8;
       const step = isAll && from !== null ? blocks.length : BLOCKS_PER_READ;
       if (isAll) at = 0;
@@ -246,13 +246,13 @@ export class Inspector {
         await readBlocks(this.#context, name, run);
         if (!isAll) break;
       }
-      this.#damaged.delete(name);
+      this.#corrupt.delete(name);
     } catch (error) {
       if (!isUnusable(error)) throw error;
       if (error instanceof ReplacedObjectError) this.#replaced.add(name);
-      // The list shows an object that is missing or archived.
-      if (error instanceof MalformedError) this.#damaged.set(name, at);
-      else this.#damaged.delete(name);
+      // Track only corrupt objects. The listing already reveals missing and archived ones.
+      if (error instanceof MalformedError) this.#corrupt.set(name, at);
+      else this.#corrupt.delete(name);
     }
     return bytes;
   }
@@ -268,7 +268,7 @@ export class Inspector {
   }
 
   async #indexTails(tails: Map<string, string | null>): Promise<void> {
-    for (const name of this.#damaged.keys()) tails.delete(name);
+    for (const name of this.#corrupt.keys()) tails.delete(name);
     const isStale = this.#indexed.entries().some(([name, version]) =>
       version === null || tails.get(name) !== version
     );
@@ -279,40 +279,40 @@ export class Inspector {
     await this.#addTails(tails);
   }
 
-  /** Reads the indexes of the intact objects that aren't in `#covered` yet. */
+  /** Reads the indexes of the intact tail objects that are not in `#covered` yet. */
   async #addTails(tails: Map<string, string | null>): Promise<void> {
     await forEachConcurrently(tails, async ([name, version]) => {
       this.#signal.throwIfAborted();
-      if (this.#indexed.has(name) || this.#damaged.has(name)) return;
-      const pieces = await unlessUnusable(readTailIndex(this.#context, name));
-      if (pieces === null) return void this.unlisted.delete(name);
-      await this.#mustFitName(name, pieces);
-      for (const piece of pieces) this.#cover(piece);
+      if (this.#indexed.has(name) || this.#corrupt.has(name)) return;
+      const chunks = await unlessUnusable(readTailIndex(this.#context, name));
+      if (chunks === null) return void this.unlisted.delete(name);
+      await this.#mustFitName(name, chunks);
+      for (const chunk of chunks) this.#cover(chunk);
       this.#indexed.set(name, version);
     }, SCAN_LIMIT);
   }
 
-  /** A restore believes the name of a long piece, so no further upload can repair this. */
-  async #mustFitName(name: string, pieces: readonly Piece[]): Promise<void> {
+  /** Reports a conflict if a chunk object does not match its name. Restores trust the name, so no upload can fix it. */
+  async #mustFitName(name: string, chunks: readonly Chunk[]): Promise<void> {
     const parsed = parseTailName(name);
     if (parsed?.kind !== "pieces") return;
-    const { from, partition, segment } = parsed.piece, [first] = pieces;
-    const fits = first?.position === from && pieces.every((p) => keyOf(p) === keyOf(parsed.piece));
+    const { from, partition, segment } = parsed.chunk, [first] = chunks;
+    const fits = first?.position === from && chunks.every((p) => keyOf(p) === keyOf(parsed.chunk));
     if (fits) return;
-    const evidence = `${name} doesn't have the records of segment ${segment} of ${partition}`;
+    const evidence = `${name} does not contain the records of segment ${segment} of ${partition}`;
     throw await reportConflict(this.#context, evidence);
   }
 
-  #cover(piece: Piece): void {
-    if (this.#context.metadata.state.isGone(piece)) return;
-    let from = piece.position, to = from + piece.count;
-    const apart = (this.#covered.get(keyOf(piece)) ?? []).filter(([start, end]) => {
-      if (end < piece.position || start > piece.position + piece.count) return true;
+  #cover(chunk: Chunk): void {
+    if (this.#context.metadata.state.isGone(chunk)) return;
+    let from = chunk.position, to = from + chunk.count;
+    const apart = (this.#covered.get(keyOf(chunk)) ?? []).filter(([start, end]) => {
+      if (end < chunk.position || start > chunk.position + chunk.count) return true;
       [from, to] = [Math.min(from, start), Math.max(to, end)];
       return false;
     });
     apart.push([from, to]);
-    this.#covered.set(keyOf(piece), apart.sort((a, b) => a[0] - b[0]));
+    this.#covered.set(keyOf(chunk), apart.sort((a, b) => a[0] - b[0]));
   }
 
   async #findStored(listed: WeakSet<SegmentInfo>, findings: Findings): Promise<void> {
@@ -320,7 +320,7 @@ export class Inspector {
     const { clock, metadata } = this.#context;
     const isSuspect = (partition: PartitionInfo, segment: SegmentInfo) =>
       !listed.has(segment) ||
-      (this.#damaged.size > 0 && this.#damaged.has(this.#objectOf(partition, segment)));
+      (this.#corrupt.size > 0 && this.#corrupt.has(this.#objectOf(partition, segment)));
     await clock.turns.forEach(metadata.state.partitions.values(), async (partition) => {
       const suspects = partition.segments.filter((s) =>
         s.stored && !isFolded(s) && isSuspect(partition, s)
@@ -328,9 +328,9 @@ export class Inspector {
       for (const segment of suspects) {
         const isOffloaded = segment.replicas.length === 0;
         if (isOffloaded && missing.length >= CORRUPT_OBJECTS_MAX) continue;
-        // Above this number, a request for each costs more than a needless upload, which finds the object.
-        const isAsked = isOffloaded || stored.length < CORRUPT_OBJECTS_MAX;
-        if (isAsked && await this.#hasObject(partition, segment)) continue;
+        // Above this limit, skip the HEAD request. A redundant upload finds the existing object at lower cost.
+        const mustCheck = isOffloaded || stored.length < CORRUPT_OBJECTS_MAX;
+        if (mustCheck && await this.#hasObject(partition, segment)) continue;
         const id = segmentIdOf(partition, segment);
         if (metadata.state.isGone(id)) continue;
         const name = this.#objectOf(partition, segment);
@@ -348,7 +348,7 @@ export class Inspector {
       for (const segment of segments) {
         const id = segmentIdOf(info, segment),
           partition = metadata.state.partitions.get(info.name);
-        // The next restore point is without a segment that is gone.
+        // Skip a deleted segment, because the next restore point will not include it.
         const isCurrent = partition && segmentOf(partition, segment.number) === segment;
         if (!isCurrent || segment.number > second.segment || segment.stored !== null) continue;
         if (segment.replicas.length === 0 || this.lost.has(segment)) continue;
@@ -367,11 +367,11 @@ export class Inspector {
     });
   }
 
-  /** Asks for the object itself: a list may lack the newest ones. */
+  /** Checks for the object with a HEAD request, because a listing may omit the newest objects. */
   async #hasObject(partition: PartitionInfo, segment: SegmentInfo): Promise<boolean> {
     this.#signal.throwIfAborted();
     const name = this.#objectOf(partition, segment);
-    return !this.#damaged.has(name) && mayHold(await this.#context.store.head(name), segment);
+    return !this.#corrupt.has(name) && mayHold(await this.#context.store.head(name), segment);
   }
 
   #objectOf(partition: PartitionInfo, segment: SegmentInfo): string {
@@ -398,12 +398,12 @@ class Sample {
   }
 }
 
-/** Segment numbers are never used twice for a partition's name. */
+/** The key is unique, because a partition name never reuses a segment number. */
 function keyOf({ partition, segment }: { partition: string; segment: number }): string {
   return `${segment} ${partition}`;
 }
 
-/** Changes when the object is replaced. */
+/** Returns a fingerprint that changes when the object is replaced. */
 function versionOf({ lengthBytes, modifiedMs }: ObjectInfo): string {
   return `${lengthBytes} ${modifiedMs}`;
 }
@@ -416,7 +416,7 @@ function mayHold(object: ObjectInfo | null, { bytes }: SegmentInfo): boolean {
   return object !== null && !object.isArchived && object.lengthBytes > (bytes ?? 0);
 }
 
-/** `null` for an object that is missing, archived or damaged. */
+/** Resolves to `null` if the object is missing, archived or corrupt. */
 function unlessUnusable<T>(read: Promise<T>): Promise<T | null> {
   return read.catch((error) => {
     if (isUnusable(error)) return null;

@@ -1,18 +1,18 @@
 /**
- * A segment manifest: the object that lists the segments of a folded range (`metadata/folds.ts`). It has no messages, and
- * nothing in it depends on the node, the folder or the partition.
+ * A segment manifest: the object that lists the segments of a folded range (`metadata/folds.ts`). It contains no
+ * messages, and its content does not depend on the node, the folder or the partition.
  *
  * | bytes | field |
  * | ----- | ----- |
  * | 4, 1 | `WLRM`, format: {@link BUCKET_FORMAT} |
  * | | for each segment, in order: |
  * | 4, 4, 4 | number, generation, leader |
- * | 8, 8, 8, 8 | base offset, entries, records, payload bytes |
- * | 8 | when it was sealed |
- * | 8, 8 | largest timestamp, and first offset of its oldest aborted transaction: each plus 1, or 0 for none |
+ * | 8, 8, 8, 8 | base offset, message count, record count, payload bytes |
+ * | 8 | seal time |
+ * | 8, 8 | largest timestamp, first offset of the oldest aborted transaction; each plus 1, or 0 for none |
  * | 32 | SHA-256 of its object's index |
  *
- * ⛔ U3. Metadata has the SHA-256 of the whole manifest, which so becomes one more level of the hash tree.
+ * ⛔ U3. Metadata has the SHA-256 of the entire manifest, which makes the manifest another level of the hash tree.
  *
  * @module
  */
@@ -46,7 +46,7 @@ import { manifestObjectName, parseManifestName } from "./names.ts";
 
 const MAGIC = 0x4d524c57;
 const HEAD_BYTES = 5;
-/** Where each field begins in a segment's row. */
+/** Byte position of each field in a row. */
 const AT = {
   number: 0,
   generation: 4,
@@ -61,22 +61,22 @@ const AT = {
   sha256: 68,
 } as const;
 const ROW_BYTES = AT.sha256 + SHA256_BYTES;
-/** ⛔ U1. No larger object is read. */
+/** ⛔ U1. Size limit for reading a manifest, in bytes. */
 const MANIFEST_BYTES_MAX = HEAD_BYTES + MANIFEST_SEGMENTS_MAX * ROW_BYTES;
 
-/** A folded range, and its partition. */
+/** A folded range and its partition. */
 export interface Folded {
   readonly partition: Pick<PartitionInfo, "topicEpoch" | "name">;
   readonly range: FoldedRange;
 }
 
-/** A manifest's object, and what it must contain. */
+/** The name and expected digest of a manifest object. */
 export interface ManifestObject {
   readonly name: string;
   readonly sha256: string;
 }
 
-/** The object of a range's manifest. `folder`: by default the one that metadata names. */
+/** Returns the manifest object of a range. `folder` defaults to the one in metadata. */
 export function manifestObjectOf(
   { partition: { topicEpoch, name: partition }, range }: Folded,
   folder: string = range.stored!,
@@ -85,7 +85,7 @@ export function manifestObjectOf(
   return { name: manifestObjectName(folder, { partition, topicEpoch, sequence, sha256 }), sha256 };
 }
 
-/** Adds the offsets of its range to the name of a lost manifest; `null`: no range needs it any more. Other names stay. */
+/** Describes a missing object. Adds the offset range for a manifest, or returns `null` if it is no longer needed. */
 export function describeMissing({ partitions }: MetadataState, name: string): string | null {
   const id = parseManifestName(name);
   if (id === null) return name;
@@ -109,7 +109,7 @@ export function encodeManifest(segments: readonly FoldedSegment[]): Uint8Array {
   return writer.view;
 }
 
-/** Reads a manifest, and checks its digest. @throws {ObjectStoreError | MalformedError} */
+/** Reads a manifest and verifies its digest. @throws {ObjectStoreError | MalformedError} */
 export async function readManifest(
   { sha256: hash = (bytes) => Promise.resolve(sha256Of(bytes)), store }: ObjectSource,
   { name, sha256 }: ManifestObject,
@@ -128,21 +128,21 @@ export async function readRange(
   return (await readManifest(source, manifestObjectOf(folded, folder))).segmentsOf(folded.range);
 }
 
-/** The bytes of a manifest. A row is decoded when it is used: objects for all would take four times the memory. */
+/** An encoded manifest. Rows are decoded on demand, because decoding all would use four times the memory. */
 export class Manifest {
   readonly lengthBytes: number;
   readonly #bytes: Uint8Array;
   readonly #view: DataView;
   readonly #rows: number;
 
-  /** ⛔ U4. A restore takes the digest from the bucket, too, so the content is checked. @throws {MalformedError} */
+  /** ⛔ U4. Validates the content, because a restore also reads the digest from the bucket. @throws {MalformedError} */
   constructor(bytes: Uint8Array) {
     this.lengthBytes = bytes.length;
     this.#bytes = bytes;
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
     this.#rows = (bytes.length - HEAD_BYTES) / ROW_BYTES;
     if (!Number.isInteger(this.#rows) || this.#rows < 1) throw invalid("length");
-    if (this.#view.getUint32(0, true) !== MAGIC) throw invalid("beginning");
+    if (this.#view.getUint32(0, true) !== MAGIC) throw invalid("header");
     mustKnowFormat(bytes[4]!);
     for (let row = 0; row < this.#rows; row++) {
       const isNext = row === 0 || (this.#u32(row, AT.number) > this.#u32(row - 1, AT.number) &&
@@ -151,7 +151,7 @@ export class Manifest {
     }
   }
 
-  /** The segments that are left of it in this range. @throws {MalformedError} if it is not that range's manifest. */
+  /** Returns the segments that remain in `range`. @throws {MalformedError} if the manifest does not match the range. */
   segmentsOf(range: FoldedRange): RangeSegments {
     const { baseOffset, count, manifest: { lastNumber, segmentCount }, number } = range;
     const last = this.#rows - 1, first = this.#rows - segmentCount;
@@ -159,8 +159,8 @@ export class Manifest {
       this.#u32(last, AT.number) === lastNumber && this.#u64(first, AT.baseOffset) === baseOffset &&
       this.#endOf(last) === baseOffset + count!;
     if (!fits) throw invalid("range of segments");
-    // ⛔ M8. A restore moves the range's dates, and can't change the manifest. It moves a date in the future back, and that
-    // must not age the other segments.
+    // ⛔ M8. A restore shifts the range's seal times but cannot modify the manifest. It may also move a future seal
+    // time back, which must not make the other segments older.
     const shiftMs = Math.max(
       0,
       range.sealedMs - this.#u64(last, AT.sealedMs),

@@ -1,5 +1,5 @@
 /**
- * The metadata that moments need: a snapshot, and the committed commands since then.
+ * Collects the metadata for restore points: a snapshot, and the commands committed since.
  *
  * @module
  */
@@ -9,31 +9,31 @@ import type { BackupContext } from "./backup_calls.ts";
 import { checksumIn, encodeSnapshotObject } from "./restore_point.ts";
 import type { IndexedCommand } from "./restore_point_types.ts";
 
-/** Moments repeat at least so many bytes of commands before a new snapshot is worth its request. */
+/** Minimum bytes of commands that restore points retry before a new snapshot is uploaded. */
 const REPEATED_BYTES_MIN = 64 * 1024;
-/** While no moment is written, at most so many bytes of commands are collected. */
+/** Maximum bytes of commands buffered since the snapshot. */
 const COMMAND_BYTES_MAX = 16 * 1024 * 1024;
 
-/** See {@link MetadataLog}. */
+/** A metadata snapshot that restore points reference. */
 export interface Snapshot {
   readonly index: number;
-  /** The bytes of its object; `null`: the bucket has it. */
+  /** The encoded object, or `null` once it has been uploaded. */
   object: Uint8Array | null;
   /** The checksum at the end of its object. */
   readonly checksum: string;
-  /** The bucket's time of the last round that has made it, or written a moment with it. */
+  /** Bucket time of the last cycle that created the snapshot or wrote a restore point with it. */
   usedMs: number;
-  /** How many more bytes of commands the moments may repeat. */
+  /** Bytes of commands that restore points may still retry before the snapshot is replaced. */
   budgetBytes: number;
 }
 
-/** One per planner. */
+/** Owns one planner's current snapshot, and buffers the commands applied after it. */
 export class MetadataLog {
-  /** Ends the collection. */
+  /** Stops collecting commands. */
   readonly close: () => void;
   readonly #context: BackupContext;
   #snapshot: Snapshot | null = null;
-  /** Those that follow the snapshot, or the one that is being encoded. `null`: some are missing. */
+  /** Commands after the current snapshot, or after the one being encoded. `null` if some are missing. */
   #commands: { readonly list: IndexedCommand[]; bytes: number } | null = null;
 
   constructor(context: BackupContext) {
@@ -47,11 +47,11 @@ export class MetadataLog {
     });
   }
 
-  /** Returns the snapshot for a round that began at this time of the bucket. It is not newer than the present state. */
+  /** Returns the snapshot for a cycle that started at bucket time `startMs`. It is not newer than the current state. */
   async begin(startMs: number): Promise<Snapshot> {
     const { clock, machine, cycleMsMax } = this.#context;
     const known = this.#snapshot;
-    // ⛔ The sweep deletes a snapshot with the last moment that names it.
+    // ⛔ Reuse only a recently used snapshot. The sweep deletes it with the last restore point that references it.
     if (known && known.budgetBytes > 0 && startMs - known.usedMs <= cycleMsMax) return known;
     const commands = this.#commands = { list: [], bytes: 0 }, { index } = machine;
     this.#snapshot = null;
@@ -64,14 +64,14 @@ export class MetadataLog {
     return snapshot;
   }
 
-  /** Returns the commands from the snapshot up to the present state. @throws {UnavailableError} if some are missing. */
+  /** Returns the commands from the snapshot to the current state. @throws {UnavailableError} if some are missing. */
   commandsSince(snapshot: Snapshot): IndexedCommand[] {
-    if (snapshot !== this.#snapshot) throw new UnavailableError("metadata has changed too much");
+    if (snapshot !== this.#snapshot) throw new UnavailableError("too many metadata changes");
     snapshot.budgetBytes -= this.#commands!.bytes;
     return [...this.#commands!.list];
   }
 
-  /** The next round makes a new snapshot. */
+  /** Makes the next cycle create a new snapshot. */
   renew(): void {
     if (this.#snapshot !== null) this.#snapshot.budgetBytes = 0;
   }

@@ -7,7 +7,7 @@ import type { BackupContext } from "./backup_calls.ts";
 import { MetadataLog } from "./metadata_log.ts";
 import { encodeSnapshotObject } from "./restore_point.ts";
 
-/** Makes a snapshot of 1,000 partitions. In each of the given number of pauses, the last partition gets a new segment. */
+/** Snapshots 1,000 partitions. The last one gets a new segment at each of the given number of yields. */
 async function pausesOfSnapshot(commands: number): Promise<number> {
   const machine = new MetadataMachine(), { state } = machine;
   const partitions = Array(1000).fill({ leader: 1, replicas: [1] });
@@ -33,7 +33,7 @@ async function pausesOfSnapshot(commands: number): Promise<number> {
   return pauses;
 }
 
-Deno.test("MetadataLog.begin() pauses, and its snapshot is of one state whatever happens meanwhile", async () => {
+Deno.test("MetadataLog.begin() yields, and takes a consistent snapshot despite concurrent changes", async () => {
   const pauses = await pausesOfSnapshot(0);
   assert.ok(pauses > 4);
   assert.equal(await pausesOfSnapshot(Infinity), pauses);

@@ -1,12 +1,13 @@
 /**
- * The backup in a bucket. `names.ts` has the names of all objects, `data_object.ts` the format of those with records, and
- * `restore_point.ts` that of moments and metadata. `backup.ts` is a node's part. One node runs `planner.ts`, which asks how far the
- * partitions are (`survey.ts`), gives the uploads to nodes (`uploads.ts`, `uploader.ts`, `object_builder.ts`), and deletes what
- * is no longer needed (`sweep.ts`). `claims.ts` keeps copies of the cluster out of its folder. `verifier.ts` and
- * `inspection.ts` verify the newest restore point. Both jobs read through `scan_store.ts`.
- * Tiered storage: `bucket_reads.ts` reads segments there, and `tiers.ts` lets them leave the disks. `folding.ts` moves their
- * entries from metadata to segment manifests (`manifest.ts`).
- * Uses metadata and replication. A node loads this part only if it has a bucket.
+ * Backup and tiered storage in a bucket. Uses `server/metadata`, `server/replication` and the read cache in
+ * `server/partitions`. A node loads this module only if it has a bucket.
+ *
+ * - Formats: `names.ts` (object names), `data_object.ts` (records), `restore_point.ts` (restore points, snapshots).
+ * - `backup.ts` runs on every node, and `planner.ts` on one. The planner surveys end offsets (`survey.ts`) and
+ *   schedules uploads (`uploads.ts`, `uploader.ts`, `object_builder.ts`). `claims.ts` locks out clones of the cluster.
+ * - `sweep.ts` collects garbage. `verifier.ts` and `inspection.ts` verify the latest restore point.
+ * - Tiered storage: `tiers.ts` offloads segments, `bucket_reads.ts` reads them, and `folding.ts` moves their metadata
+ *   into segment manifests (`manifest.ts`).
  *
  * @module
  */

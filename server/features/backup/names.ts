@@ -1,39 +1,39 @@
 /**
- * The names of a cluster's objects. All begin with its _folder_: the cluster's id, and a suffix if the backup has moved.
- * Numbers have leading zeros, so a list returns them in order.
+ * The names of a cluster's objects. All start with the backup _folder_, a key prefix that consists of the cluster id
+ * and, if the backup has moved, a suffix. Numbers are zero-padded, so listings are in numeric order.
  *
  * | name in the folder | object |
  * | ------------------ | ------ |
- * | `cluster.json` | format and cluster id. It says that this is the right bucket |
- * | `claims/000000000042-5e1c09a7b2d4f836` | empty: a claim on the folder, with its number and token (`claims.ts`) |
- * | `claims/closed` | empty: no cluster writes or deletes here any more |
- * | `probes/n2-6f3a91c0` | a node epoch was here. The other nodes look for it |
- * | `segments/orders~1/3/0000000057-4711000-0` | a sealed segment: topic~first segment, partition, number-base offset-generation |
- * | `manifests/orders~1/3/0000000012-9f86…0a08` | a segment manifest: topic~first segment, partition, sequence number-SHA-256 |
- * | `tail/minutes/2026-12-22/100107000-n2-6f3a91c0-481` | what many segments got between two moments |
- * | `tail/days/2026-12-22/100107000-n2-6f3a91c0-482` | the same once more, for a day |
- * | `tail/days/2026-12-22/100107000-n2-6f3a91c0-482-r7` | the 7 pieces that are left of it, or of a `minutes` object |
- * | `tail/pieces/orders~1/3/0000000057-900-950` | a long piece of one segment: number, first position, end |
- * | `meta/0000000000918000` | a snapshot of metadata at this Raft index |
- * | `moments/2026-12-22/100107000-918273-918000-n2-6f3a91c0` | a moment: time, index before step 1, snapshot, node epoch |
- * | `sweeps/2026-12-22/100107000` | empty: the last complete sweep |
+ * | `cluster.json` | format version and cluster id; identifies the correct bucket |
+ * | `claims/000000000042-5e1c09a7b2d4f836` | a claim (empty): number, token (`claims.ts`) |
+ * | `claims/closed` | empty; forbids all further writes and deletes in the folder |
+ * | `probes/n2-6f3a91c0` | the marker object of a node epoch, which its peers look for |
+ * | `segments/orders~1/3/0000000057-4711000-0` | a segment: topic~epoch, partition, number, base offset, generation |
+ * | `manifests/orders~1/3/0000000012-9f86…0a08` | a segment manifest: topic~epoch, partition, sequence, SHA-256 |
+ * | `tail/minutes/2026-12-22/100107000-n2-6f3a91c0-481` | new records of many segments from one backup cycle |
+ * | `tail/days/2026-12-22/100107000-n2-6f3a91c0-482` | the same records, consolidated for one day |
+ * | `tail/days/2026-12-22/100107000-n2-6f3a91c0-482-r7` | a `days` or `minutes` object reduced to 7 chunks |
+ * | `tail/pieces/orders~1/3/0000000057-900-950` | a large chunk of one segment: number, start and end position |
+ * | `meta/0000000000918000` | a metadata snapshot at this Raft index |
+ * | `restore-points/2026-12-22/100107000-918273-918000-n2-6f3a91c0` | time, `indexBefore`, snapshot index, writer |
+ * | `sweeps/2026-12-22/100107000` | empty; marks the last completed sweep |
  *
- * The cluster's own topics are under `internal/`, without their `$`. ⛔ A name has one content: it follows from what the
- * object holds, or only one node epoch can make it.
+ * Internal topics are under `internal/`, without their `$`. ⛔ A name always has the same content: either the name is
+ * derived from the content, or only one node epoch can generate it.
  *
  * @module
  */
 
 import { isInternal, parsePartitionName, partitionName } from "../../metadata/mod.ts";
 
-/** A partition, as opposed to a deleted one of the same name. */
+/** Identifies a partition, and distinguishes it from a deleted one with the same name. */
 export interface PartitionId {
   readonly partition: string;
   /** See `TopicInfo.topicEpoch`. */
   readonly topicEpoch: number;
 }
 
-/** One log of a segment. */
+/** Identifies one generation of a segment. */
 export interface SegmentId extends PartitionId {
   readonly segment: number;
   readonly baseOffset: number;
@@ -46,17 +46,17 @@ export interface ManifestId extends PartitionId {
   readonly sha256: string;
 }
 
-/** The records between two positions of a segment's log of generation 0. */
+/** Identifies the records between two positions of a segment's generation 0 log. */
 export interface ChunkId extends PartitionId {
   readonly segment: number;
   readonly from: number;
   readonly to: number;
 }
 
-/** What the name of a tail object says. */
-export type TailName = { kind: "minutes" | "days" } | { kind: "pieces"; piece: ChunkId };
+/** The parsed name of a tail object. */
+export type TailName = { kind: "minutes" | "days" } | { kind: "pieces"; chunk: ChunkId };
 
-/** What the name of a moment says. */
+/** The parsed name of a restore point. */
 export interface RestorePointName {
   /** See `RestorePoint`. */
   readonly timeMs: number;
@@ -64,7 +64,7 @@ export interface RestorePointName {
   readonly snapshotIndex: number;
   /** See {@link writerOf}. */
   readonly writer: string;
-  /** Whether all partitions have answered. The names of others end with `-partial`. */
+  /** Whether all partitions responded. Otherwise the restore point is partial, and its name ends in `-partial`. */
   readonly isWhole: boolean;
 }
 
@@ -73,30 +73,31 @@ const SEGMENT_NAME = new RegExp(`^[^/]+/segments/${PARTITION}`);
 const CHUNK_NAME = new RegExp(`^[^/]+/tail/pieces/${PARTITION}`);
 const MANIFEST_NAME =
   /^[^/]+\/manifests\/(internal\/)?([^/~]+)~(\d+)\/(\d+)\/(\d+)-([0-9a-f]{64})$/;
-const TIME = /^[^/]+\/\w+\/(\d{4}-\d\d-\d\d)\/(\d\d)(\d\d)(\d\d)(\d{3})/;
-const RESTORE_POINT_NAME = /^[^/]+\/moments\/[^/]+\/\d{9}-(\d+)-(\d+)-(n\d+-[0-9a-f]+)(-partial)?$/;
+const TIME = /^[^/]+\/[\w-]+\/(\d{4}-\d\d-\d\d)\/(\d\d)(\d\d)(\d\d)(\d{3})/;
+const RESTORE_POINT_NAME =
+  /^[^/]+\/restore-points\/[^/]+\/\d{9}-(\d+)-(\d+)-(n\d+-[0-9a-f]+)(-partial)?$/;
 
-/** The object that says whose folder this is. */
+/** Returns the name of the object that identifies the folder's cluster. */
 export function clusterObjectName(folder: string): string {
   return `${folder}/cluster.json`;
 }
 
-/** The object of a claim. */
+/** Returns the name of a claim object. */
 export function claimObjectName(folder: string, claim: { number: number; token: string }): string {
   return `${folder}/claims/${`${claim.number}`.padStart(12, "0")}-${claim.token}`;
 }
 
-/** The object that stops all clusters that use the folder. A list returns it after all claims. */
+/** Returns the name of the object that stops all clusters that use the folder. It sorts after all claims. */
 export function closedObjectName(folder: string): string {
   return `${folder}/claims/closed`;
 }
 
-/** The object that shows to other nodes that this one has the same bucket. */
+/** Returns the name of the marker object by which peers verify that a node uses the same bucket. */
 export function probeObjectName(folder: string, node: { id: number; nodeEpoch: string }): string {
   return `${folder}/probes/${writerOf(node)}`;
 }
 
-/** The object of a sealed segment. */
+/** Returns the name of a segment object. */
 export function segmentObjectName(folder: string, id: SegmentId): string {
   return `${folder}/segments/${segmentPath(id)}-${id.baseOffset}-${id.generation}`;
 }
@@ -107,7 +108,7 @@ export function parseSegmentObjectName(name: string): SegmentId | null {
   return parsed && { ...parsed.id, baseOffset: parsed.a, generation: parsed.b };
 }
 
-/** What the names of all segments of the partition's topic begin with. */
+/** Returns the common prefix of all segment objects of a topic. */
 export function topicPrefixOf(
   folder: string,
   { topicEpoch, name }: { name: string; topicEpoch: number },
@@ -116,7 +117,7 @@ export function topicPrefixOf(
   return prefix.replace(/\d+\/$/, "");
 }
 
-/** How to list the objects of a partition from this segment on. */
+/** Returns the listing parameters for a partition's segment objects, starting at this segment. */
 export function segmentNamesFrom(
   folder: string,
   id: PartitionId & { segment: number },
@@ -125,7 +126,7 @@ export function segmentNamesFrom(
   return { prefix: after.slice(0, after.lastIndexOf("/") + 1), after };
 }
 
-/** The object of a segment manifest. */
+/** Returns the name of a segment manifest. */
 export function manifestObjectName(folder: string, id: ManifestId): string {
   return `${folder}/manifests/${segmentPath({ ...id, segment: id.sequence })}-${id.sha256}`;
 }
@@ -138,7 +139,7 @@ export function parseManifestName(name: string): ManifestId | null {
   return { ...partition, sequence, sha256: match![6]! };
 }
 
-/** What names the object of one of a partition's segments. */
+/** Returns the id from which a segment's object name is derived. */
 export function segmentIdOf(
   { topicEpoch, name }: { name: string; topicEpoch: number },
   { baseOffset, generation, number }: { number: number; baseOffset: number; generation: number },
@@ -146,12 +147,12 @@ export function segmentIdOf(
   return { partition: name, topicEpoch, segment: number, baseOffset, generation };
 }
 
-/** A tail object with one piece. */
+/** Returns the name of a tail object with a single chunk. */
 export function chunkObjectName(folder: string, id: ChunkId): string {
   return `${folder}/tail/pieces/${segmentPath(id)}-${id.from}-${id.to}`;
 }
 
-/** A tail object that many partitions share. `sequence`: a number that the writer uses once. */
+/** Returns the name of a tail object that many partitions share. `sequence` must be unique per writer. */
 export function sharedTailName(
   folder: string,
   name: { kind: "minutes" | "days"; timeMs: number; writer: string; sequence: number },
@@ -160,31 +161,31 @@ export function sharedTailName(
 }
 
 /**
- * The copy of a shared tail object that has only `count` of its pieces. ⛔ The count determines the content: a piece that
- * is gone stays gone, so of any two copies one has all pieces of the other.
+ * Returns the name of a copy of a shared tail object with only `count` chunks. ⛔ The count determines the content. An
+ * obsolete chunk stays obsolete, so of any two copies, one is a subset of the other.
  */
 export function reducedTailName(name: string, count: number): string {
   return `${name.replace(/-r\d+$/, "")}-r${count}`;
 }
 
-/** `null`: it is no tail object. */
+/** Parses the name of a tail object. Returns `null` for any other name. */
 export function parseTailName(name: string): TailName | null {
   const kind = /^[^/]+\/tail\/(minutes|days)\//.exec(name)?.[1];
   if (kind === "minutes" || kind === "days") return { kind };
   const parsed = parseSegmentPath(CHUNK_NAME.exec(name));
-  return parsed && { kind: "pieces", piece: { ...parsed.id, from: parsed.a, to: parsed.b } };
+  return parsed && { kind: "pieces", chunk: { ...parsed.id, from: parsed.a, to: parsed.b } };
 }
 
-/** The snapshot of metadata after the command with this Raft index. */
+/** Returns the name of the metadata snapshot at this Raft index. */
 export function snapshotObjectName(folder: string, index: number): string {
   return `${folder}/meta/${`${index}`.padStart(16, "0")}`;
 }
 
-/** The object of a moment. */
+/** Returns the name of a restore point object. */
 export function restorePointObjectName(folder: string, name: RestorePointName): string {
   const { indexBefore, isWhole, snapshotIndex, timeMs, writer } = name;
   const last = isWhole ? writer : `${writer}-partial`;
-  return `${folder}/moments/${timePath(timeMs)}-${indexBefore}-${snapshotIndex}-${last}`;
+  return `${folder}/restore-points/${timePath(timeMs)}-${indexBefore}-${snapshotIndex}-${last}`;
 }
 
 /** The inverse of {@link restorePointObjectName}; `null` for any other name. */
@@ -196,18 +197,18 @@ export function parseRestorePointName(name: string): RestorePointName | null {
   return { timeMs, ...indexes, writer, isWhole: partial === undefined };
 }
 
-/** The object that a sweep leaves. */
+/** Returns the name of the object that marks a completed sweep. */
 export function sweepObjectName(folder: string, timeMs: number): string {
   return `${folder}/sweeps/${timePath(timeMs)}`;
 }
 
-/** The time in the name of a moment or a sweep, milliseconds since 1970; NaN: it has none. */
+/** Parses the time in the name of a restore point or sweep, in Unix milliseconds. Returns NaN if there is none. */
 export function timeInName(name: string): number {
   const [, day, hours, minutes, seconds, ms] = TIME.exec(name) ?? [];
   return day === undefined ? NaN : Date.parse(`${day}T${hours}:${minutes}:${seconds}.${ms}Z`);
 }
 
-/** How names call a node epoch. Its end is random. */
+/** Returns the short form of a node epoch that object names use. The suffix is random. */
 export function writerOf({ id, nodeEpoch }: { id: number; nodeEpoch: string }): string {
   return `n${id}-${nodeEpoch.slice(-8)}`;
 }
@@ -219,7 +220,7 @@ function timePath(timeMs: number): string {
 function segmentPath(id: PartitionId & { segment: number }): string {
   const { index, topic } = parsePartitionName(id.partition);
   const name = isInternal(topic) ? `internal/${topic.slice(1)}` : topic;
-  // A store may take a name that begins with a dot for one of its own.
+  // Escape a leading dot, because an object store may reserve such names.
   const shown = name.replace(/^\./, "=");
   return `${shown}~${id.topicEpoch}/${index}/${`${id.segment}`.padStart(10, "0")}`;
 }
@@ -228,9 +229,9 @@ function parseSegmentPath(
   match: RegExpExecArray | null,
 ): { id: PartitionId & { segment: number }; a: number; b: number } | null {
   if (match === null) return null;
-  const [, internal, name, born, index, segment, a, b] = match;
+  const [, internal, name, topicEpoch, index, segment, a, b] = match;
   const topic = internal ? `$${name}` : name!.replace(/^=/, ".");
   const partition = partitionName(topic, Number(index));
-  const id = { partition, topicEpoch: Number(born), segment: Number(segment) };
+  const id = { partition, topicEpoch: Number(topicEpoch), segment: Number(segment) };
   return { id, a: Number(a), b: Number(b) };
 }

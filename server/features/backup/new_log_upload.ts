@@ -1,6 +1,6 @@
 /**
- * Uploads a log that compaction has written, before it replaces segments (spec/DESIGN.md, "Compaction", B2). The
- * planner is not involved: metadata doesn't list the log yet.
+ * Uploads a compacted segment before it replaces the original segments (docs/internals/compaction.md, rule B2). The
+ * planner is not involved, because the segment is not in metadata yet.
  *
  * @module
  */
@@ -11,24 +11,24 @@ import type { FolderContext, UploadJob } from "./backup_calls.ts";
 import { Claims } from "./claims.ts";
 import type { SegmentHeader } from "./data_object.ts";
 
-/** One call waits this long, milliseconds. The next call joins the same upload. */
+/** Timeout for one RPC, in milliseconds. A retry joins the upload that is in progress. */
 const CALL_TIMEOUT_MS = 6 * REQUEST_TIMEOUT_MS;
 
-/** A complete log of a generation that metadata has given to this node. */
+/** A fully written compacted segment, whose generation metadata has assigned to this node. */
 export interface NewLogUpload {
   readonly header: SegmentHeader;
-  /** The nodes that hold it. They are tried in this order. */
+  /** The replica nodes, in the order in which they are tried. */
   readonly replicas: readonly number[];
-  /** How fast a node reads it. */
+  /** Read rate limit on the uploading node. */
   readonly bytesPerSecond: number;
 }
 
 /**
- * Resolves when the bucket has the log's object. It waits as long as the upload takes: after a failure the next run
- * would begin with a new log, so a time limit would keep a slow bucket from ever getting one.
+ * Uploads the segment's object. There is no overall timeout. After a failure, the next compaction run starts from
+ * scratch, so with a timeout no upload to a slow bucket would ever complete.
  *
  * @throws {UnavailableError} if no replica can upload it.
- * @throws {RejectedError | ObjectStoreError} if another cluster uses the folder, or its claims can't be listed.
+ * @throws {RejectedError | ObjectStoreError} if another cluster uses the folder, or the claims cannot be listed.
  */
 export async function uploadNewLog(
   context: FolderContext,
@@ -41,14 +41,16 @@ export async function uploadNewLog(
     folder,
     object: { kind: "segment", header },
     ranges: [range],
-    pace: { key: "compaction", bytesPerSecond },
+    rateLimit: { key: "compaction", bytesPerSecond },
   };
-  // ⛔ This node's bucket may be the wrong one. The object would count as stored, and no restore would find it.
+  // ⛔ This node may have the wrong bucket. The object would be marked as uploaded, but no restore would find it.
   const other = unseenNodes().find(isLive);
   if (other !== undefined) {
-    throw new UnavailableError(`node ${other} has another bucket: give all nodes the same one`);
+    throw new UnavailableError(
+      `node ${other} uses a different bucket: configure the same bucket on all nodes`,
+    );
   }
-  // ⛔ Rule 12. It needs no claim of its own: no restore point names this object before metadata has its SHA-256.
+  // ⛔ Rule 12. No new claim is needed, because no restore point references the object before metadata has its SHA-256.
   await new Claims(context).mustOwnFolder();
   let reason = "its replicas are unavailable";
   for (const node of replicas) {
@@ -65,5 +67,5 @@ export async function uploadNewLog(
       break;
     }
   }
-  throw new UnavailableError(`the new log can't be uploaded to the bucket: ${reason}`);
+  throw new UnavailableError(`failed to upload the compacted segment to the bucket: ${reason}`);
 }

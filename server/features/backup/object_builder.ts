@@ -1,6 +1,6 @@
 /**
- * Makes objects of records. The node's thread only plans them: it says where the records are. Reading, checking and packing
- * them is done here, in the bucket's thread if there is one.
+ * Builds data objects from log records. The main thread only locates the records. This module reads, verifies and
+ * encodes them, on the bucket worker thread if there is one.
  *
  * @module
  */
@@ -15,49 +15,49 @@ import { type Clock, getU32, type ObjectStore, sleep } from "../../../world/mod.
 import { DataObjectWriter, type SegmentHeader } from "./data_object.ts";
 import type { SegmentId } from "./names.ts";
 
-/** What tells two objects apart. The last four bytes of each are a checksum of all that it holds. */
+/** Identifies an object's content. `checksum` is the object's last four bytes, which cover all its records. */
 export interface Fingerprint {
   lengthBytes: number;
   checksum: number;
-  /** Of a segment's object: see `SegmentInfo.sha256`. */
+  /** Set for a segment object. See `SegmentInfo.sha256`. */
   sha256?: string;
 }
 
 /**
- * What comes next in an object. `spreadMs`: the frames' reads are spread over so many milliseconds. `pieceOf`: in a tail object,
- * the records since the last such step were of this segment.
+ * The next step in building an object. `spreadMs` is the time over which the frame reads are spread, in milliseconds.
+ * `chunkOf` ends a chunk of a tail object, and names the segment to which the chunk belongs.
  */
 export type BuildStep =
   | { frames: LocatedFrames; spreadMs?: number }
   | { records: ReadResult }
-  | { pieceOf: SegmentId };
+  | { chunkOf: SegmentId };
 
-/** An object that is to be made. */
+/** Describes an object to build. */
 export interface ObjectPlan {
   /** `null` for a tail object. */
   readonly header: SegmentHeader | null;
   readonly blockBytes: number;
   readonly steps: AsyncGenerator<BuildStep[]>;
-  /** Is filled if the last byte was made, also if the store fails after that. */
+  /** Output. It is set once the last byte has been produced, even if the upload then fails. */
   readonly fingerprint: Fingerprint;
 }
 
-/** Where an object is written; `null`: nowhere, only its fingerprint is wanted. */
+/** The destination of an object. With `null`, only the fingerprint is computed. */
 export type ObjectTarget = { name: string; isCreateOnly: boolean } | null;
 
-/** Makes an object. Fails as `ObjectStore.put` does, or with an `UnreadableFramesError`: then no object appears. */
+/** Builds and uploads an object. Fails like `ObjectStore.put`, or with `UnreadableFramesError` (no object). */
 export type ObjectBuilder = (plan: ObjectPlan, target: ObjectTarget) => Promise<void>;
 
 type Writer = Pick<ObjectStore, "put">;
 type Reader = Omit<FrameReaderParts, "window"> & { readonly clock: Clock };
 
-/** A builder that works in the calling thread. */
+/** Returns a builder that runs on the calling thread. */
 export function objectBuilderOf({ store, ...reader }: Reader & { store: Writer }): ObjectBuilder {
   return (plan, target) =>
     writeBody(bodyOf(plan, reader), { store, target, fingerprint: plan.fingerprint });
 }
 
-/** Writes a body, and fills `fingerprint` at its end. */
+/** Uploads a body, and sets `fingerprint` after its last byte. */
 export async function writeBody(
   body: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
   { fingerprint, store, target }: { store: Writer; target: ObjectTarget; fingerprint: Fingerprint },
@@ -81,8 +81,8 @@ async function* bodyOf(plan: ObjectPlan, reader: Reader): AsyncGenerator<Uint8Ar
   yield writer.start;
   for await (const steps of plan.steps) {
     for (const step of steps) {
-      if ("pieceOf" in step) {
-        writer.endChunk(step.pieceOf);
+      if ("chunkOf" in step) {
+        writer.endChunk(step.chunkOf);
         continue;
       }
       for await (const read of "frames" in step ? spreadReads(step, parts) : [step.records]) {
@@ -96,7 +96,7 @@ async function* bodyOf(plan: ObjectPlan, reader: Reader): AsyncGenerator<Uint8Ar
   yield end;
 }
 
-/** A whole extent at once would take a processor from clients for many milliseconds. */
+/** Spreads the reads over time. Reading a whole extent in one burst would occupy a CPU for many milliseconds. */
 async function* spreadReads(
   { frames, spreadMs = 0 }: Extract<BuildStep, { frames: unknown }>,
   parts: Reader & FrameReaderParts,

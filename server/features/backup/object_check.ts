@@ -1,5 +1,5 @@
 /**
- * A fresh look at a segment's object, before it becomes the only copy.
+ * Verifies a segment object before it becomes the only copy of the segment.
  *
  * @module
  */
@@ -20,25 +20,25 @@ import {
   type SegmentObject,
 } from "./data_object.ts";
 
-/** Blocks of one request, where an object is read back. */
+/** Number of blocks per request when an object is read back. */
 const BLOCKS_PER_READ = 4;
 
-/** What looks at objects. */
+/** Dependencies for verifying objects. */
 export interface CheckSource extends ObjectSource {
   readonly store: Pick<ObjectStore, "get" | "head">;
 }
 
 /** Options of {@link checkedIndexOf}. */
 export interface CheckOptions {
-  /** ⛔ Rule 13. Set it for a suspect object: the store's checksum is from the upload, and a forgery keeps it. */
+  /** Reads all blocks. ⛔ Rule 13. Set it for a suspect object, because tampering can preserve the stored checksum. */
   readonly readsBlocks?: boolean;
 }
 
 /**
- * Checks the object, and returns its index. ⛔ An index says only what was meant to be uploaded. So the
- * store's own checksum of the whole object must agree with it. If the store keeps none, all blocks are read back.
+ * Verifies the object and returns its index. ⛔ The index describes only the intended content, so it must match the
+ * object store's own checksum of the entire object. If the store has none, all blocks are read back.
  *
- * @throws {ObjectStoreError | MalformedError} if it is missing, archived or damaged.
+ * @throws {ObjectStoreError | MalformedError} if the object is missing, archived or corrupt.
  */
 export async function checkedIndexOf(
   source: CheckSource,
@@ -55,27 +55,27 @@ export async function checkedIndexOf(
   return index;
 }
 
-/** Whether a look has failed since the object is missing, archived or damaged. Another look won't help. */
+/** Whether an error means that the object is missing, archived or corrupt. Such errors are not retriable. */
 export function isUnusable(error: unknown): boolean {
   return error instanceof MalformedError || isObjectStoreError(error, "missing") ||
     isObjectStoreError(error, "archived") || isObjectStoreError(error, "invalid");
 }
 
-/** @throws {ObjectStoreError} unless the object is there now, in a storage class that can be read at once. */
+/** @throws {ObjectStoreError} unless the object exists in a storage class that is immediately readable. */
 export async function mustBeReadable({ store }: CheckSource, name: string): Promise<ObjectHead> {
   const head = await store.head(name);
-  if (head === null) throw new ObjectStoreError("missing", `there is no object ${name}`);
+  if (head === null) throw new ObjectStoreError("missing", `the object ${name} does not exist`);
   if (head.isArchived) throw new ObjectStoreError("archived", `the object ${name} is archived`);
   return head;
 }
 
-/** Whether the store's checksum is that of the object's beginning, the records that its index names, and its end. */
+/** Whether the object store's checksum matches the one computed from the header, the block checksums and the index. */
 async function hasMatchingChecksum(
   { crc32c, store }: CheckSource,
   head: ObjectHead,
   { blocks, digest }: SegmentIndex,
 ): Promise<boolean> {
-  // A short one is read back with fewer requests.
+  // Reading a small object back takes fewer requests than this check.
   if (head.crc32c === null || blocks.length <= BLOCKS_PER_READ) return false;
   const start = blocks[0]!.at, end = blocks.at(-1)!.at + blocks.at(-1)!.lengthBytes;
   if (end >= head.lengthBytes) return false;

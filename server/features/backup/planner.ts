@@ -1,6 +1,7 @@
 /**
- * Plans the backup: in each round it asks how far the partitions are, has the rest uploaded, and writes a moment. It knows
- * nothing that it can't learn again from metadata and the newest moment, and two planners at a time do no harm.
+ * The backup planner. In each backup cycle it surveys the partitions' end offsets, schedules uploads of the new data,
+ * and writes a restore point. Its state can be rebuilt from metadata and the latest restore point. Two concurrent
+ * planners are safe.
  *
  * @module
  */
@@ -35,41 +36,41 @@ import type { Uploader } from "./uploader.ts";
 import { bytesOf, Upload, Uploads } from "./uploads.ts";
 import { Verifier } from "./verifier.ts";
 
-/** The pause after a failed round doubles from this up to a quarter of the time between rounds, milliseconds. */
+/** Initial backoff after a failed cycle, in milliseconds. It doubles up to a quarter of the cycle interval. */
 const RETRY_MS_MIN = 100;
-/** After so many rounds in which the bucket didn't answer this node, another one should plan. */
+/** Number of consecutive cycles with bucket errors after which another node should become the planner. */
 const UNREACHABLE_CYCLES = 3;
-/** After this number of consecutive failed cycles the bucket may be full, and a sweep frees what it can. */
+/** Number of consecutive failed cycles after which a sweep frees space, in case the bucket is full. */
 const FULL_CYCLES = 3;
-/** For so many rounds' time at most, nodes keep the logs that a round may need. */
+/** Maximum time for which nodes defer log deletions for a cycle, in cycle intervals. */
 const DEFERRED_DELETE_CYCLES = 5;
-/** Names in the status, and tail objects that a moment names. */
+/** Maximum number of names per list in the status, and of tail objects that a restore point references. */
 const SHOWN_MAX = 10;
 const TAILS_MAX = 1000;
 const WARNING_MS = 30_000;
-/** A bucket whose clock is further ahead of the cluster's may be wrong, milliseconds. */
+/** Maximum plausible lead of the bucket's clock over cluster time, in milliseconds. */
 const AHEAD_MS_MAX = 86_400_000;
 
-/** What a planner needs besides. */
+/** Dependencies of {@link Planner}, in addition to its context. */
 export interface PlannerParts {
   readonly uploader: Uploader;
   readonly sweepsAtOnce: boolean;
-  /** The index of the last entry of Raft that this node has applied. */
+  /** Returns the index of the last Raft entry that this node has applied. */
   readonly applied: () => number;
 }
 
-/** What the questions of a round have found. */
-interface Asked extends Pick<RestorePoint, "commands" | "indexAfter" | "indexBefore" | "startMs"> {
+/** The result of one cycle's offset survey. */
+interface SurveyResult extends Pick<RestorePoint, "commands" | "indexAfter" | "indexBefore" | "startMs"> {
   readonly snapshot: Snapshot;
   readonly partitions: readonly Surveyed[];
 }
 
-/** The newest moment. */
+/** A summary of the latest restore point. */
 interface Newest extends Pick<RestorePoint, "indexBefore" | "timeMs"> {
   readonly partitions: ReadonlyMap<string, RestorePointPartition>;
 }
 
-/** Runs from its creation until {@link stop}. */
+/** Runs backup cycles from its construction until {@link stop}. Owns the sweeper, the verifier and the claims. */
 export class Planner {
   readonly #context: FolderContext;
   readonly #parts: PlannerParts;
@@ -82,30 +83,30 @@ export class Planner {
   readonly #job: BackgroundJob;
   readonly #unresponsiveSinceMs: FailingSince = new Map();
   #failingSinceMs: FailingSince = new Map();
-  /** ⛔ Rule 3. How far the pieces in the bucket go without a gap, by {@link keyOf}. */
+  /** ⛔ Rule 3. End of the contiguous chunks in the bucket for each segment, by {@link keyOf}. */
   #covered: Map<string, LogEnd> = new Map();
-  /** `undefined`: the bucket wasn't asked yet. */
+  /** The latest restore point. `undefined` until the bucket has been listed, and `null` if there is none. */
   #newest: Newest | null | undefined;
-  /** By the node's clock: the bucket has all that was acknowledged before. */
+  /** Local time before which all acknowledged messages are in the bucket. */
   #currentMs: number | null = null;
-  /** The same for the partitions that aren't silent. */
+  /** Like `#currentMs`, but ignoring unresponsive partitions. */
   #plannedMs = -Infinity;
-  /** The same by the moment of an earlier planner. It isn't shown at once, since nothing may have changed for days. */
+  /** `#currentMs` from a previous planner's restore point. It is reported late, because an idle cluster has no lag. */
   #inherited: { currentMs: number; shownFromMs: number } | null = null;
-  /** The Raft index of the last command that was no claim. A claim alone needs no new restore point. */
+  /** Raft index of the last command other than a claim. A claim alone does not require a new restore point. */
   #changedIndex: number;
   #isIdle = true;
   #isRestorePointDue = false;
-  /** The time of the last moment that was begun. ⛔ One that failed may arrive later, and must not count as the newest then. */
+  /** Time of the last attempted restore point. ⛔ A failed write may still arrive, and must not sort as the latest. */
   #triedMs = 0;
   #isStoring = false;
   #running: readonly Upload[] = [];
-  /** What the last round would have uploaded, if that was too much for it. */
+  /** Bytes that the last cycle did not upload because it exceeded the limit on uploads. */
   #backlogBytes = 0;
   #lost: string[] = [];
   #silent: string[] = [];
   #error: string | null = null;
-  #unanswered = 0;
+  #bucketFailures = 0;
   readonly #clockWarnings = new LogLimiter({ intervalMs: WARNING_MS });
 
   constructor(context: FolderContext, parts: PlannerParts) {
@@ -128,16 +129,16 @@ export class Planner {
       sweepsAtOnce: parts.sweepsAtOnce,
       nowMs,
       coveredOf: (partition, segment) => this.#coveredOf(partition, segment),
-      isDamaged: (name) => this.#verifier.isDamaged(name),
+      isCorrupt: (name) => this.#verifier.isCorrupt(name),
       renew,
     });
     this.#job = jobs.register({
       name: "backup-cycle",
       impact: "no new restore point is written",
       advice: 'See "When the backup fails" in OPERATIONS.md',
-      // `check` fails when the backup is late. That age continues when another node becomes the planner.
+      // `check` already fails on backup lag, which is tracked across planner changes.
       severity: "note",
-      // Most failovers cost a cycle or two.
+      // A failover typically causes one or two failed cycles.
       graceMs: 2 * everyMs,
       stalledAfterMs: Math.max(context.cycleMsMax, 10 * everyMs),
     });
@@ -153,12 +154,12 @@ export class Planner {
   }
 
   stop(): void {
-    this.#stop.abort(new UnavailableError("this node no longer plans the backup"));
+    this.#stop.abort(new UnavailableError("this node is no longer the backup planner"));
     this.#log.close();
     this.#job.stop();
   }
 
-  /** `isNetworkIsolated`: this node doesn't reach the bucket. */
+  /** The planner's status. `isNetworkIsolated` means that this node cannot reach the bucket. */
   get status(): PlannerStatus & { isNetworkIsolated: boolean } {
     const nowMs = this.#context.clock.nowMs(), old = this.#inherited;
     const currentMs = this.#currentMs ?? (old && nowMs >= old.shownFromMs ? old.currentMs : null);
@@ -172,7 +173,7 @@ export class Planner {
       silent: this.#silent,
       missing: this.#lost.slice(0, SHOWN_MAX),
       sweepError: this.#sweeper.error,
-      isNetworkIsolated: this.#unanswered >= UNREACHABLE_CYCLES,
+      isNetworkIsolated: this.#bucketFailures >= UNREACHABLE_CYCLES,
     };
   }
 
@@ -181,15 +182,15 @@ export class Planner {
     const backoff = new Backoff({ minMs: RETRY_MS_MIN, maxMs: everyMs / 4 });
     for (let failures = 0; !signal.aborted;) {
       const beganMs = clock.nowMs();
-      // The objects of segments take turns with the rounds, unless a round is long.
+      // Sealed segments are uploaded between cycles, or concurrently if a cycle exceeds its interval.
       const timer = clock.after(everyMs, () => this.#storeSegments());
       const cancel = () => timer.cancel();
       signal.addEventListener("abort", cancel);
       try {
-        await this.#job.track(this.#round());
+        await this.#job.track(this.#runCycle());
         const isRestorable = this.#context.metadata.state.backup.damage === null;
         if (this.#failingSinceMs.size === 0 && isRestorable) this.#currentMs = beganMs;
-        [this.#plannedMs, this.#error, this.#unanswered, failures] = [beganMs, null, 0, 0];
+        [this.#plannedMs, this.#error, this.#bucketFailures, failures] = [beganMs, null, 0, 0];
         this.#sweeper.maybeSweep();
       } catch (error) {
         if (error instanceof AssertionError) throw error;
@@ -200,46 +201,46 @@ export class Planner {
       signal.removeEventListener("abort", cancel);
       cancel();
       this.#storeSegments();
-      const pauseMs = failures === 0
+      const delayMs = failures === 0
         ? beganMs + everyMs - clock.nowMs()
         : backoff.delayMs(failures, random);
-      await sleep(clock, Math.max(0, pauseMs), signal).catch(() => {});
+      await sleep(clock, Math.max(0, delayMs), signal).catch(() => {});
     }
   }
 
   #onFailed(error: Error, failures: number): void {
     this.#error = error.message;
     if (error instanceof ObjectStoreError) {
-      this.#unanswered++;
-      // It wasn't their fault.
+      this.#bucketFailures++;
+      // The bucket failed, so do not count the failure against individual partitions.
       this.#failingSinceMs.clear();
     }
-    // ⛔ A full bucket refuses every cycle, and only a sweep can end that.
+    // ⛔ A full bucket fails every cycle until a sweep frees space.
     if (failures >= FULL_CYCLES && this.#isBucketUsable) this.#sweeper.maybeFreeSpace();
   }
 
-  /** Whether the bucket answers reads, and the folder is this cluster's. */
+  /** Whether the bucket is readable and the folder belongs to this cluster. */
   get #isBucketUsable(): boolean {
     const { conflict } = this.#context.metadata.state.backup;
     const isRunning = !this.#stop.signal.aborted && this.#newest !== undefined;
-    return isRunning && conflict === null && this.#unanswered < UNREACHABLE_CYCLES;
+    return isRunning && conflict === null && this.#bucketFailures < UNREACHABLE_CYCLES;
   }
 
   async #storeSegments(): Promise<void> {
-    const isWanted = this.#newest !== undefined && this.#unanswered === 0;
+    const isWanted = this.#newest !== undefined && this.#bucketFailures === 0;
     if (!isWanted || this.#isStoring || this.#stop.signal.aborted) return;
     this.#isStoring = true;
     try {
       this.#lost = await this.#uploads.storeSegments();
     } catch (error) {
-      // The job of the segment uploads has recorded it.
+      // The `segment-upload` job has recorded the error.
       if (error instanceof AssertionError) throw error;
     } finally {
       this.#isStoring = false;
     }
   }
 
-  async #round(): Promise<void> {
+  async #runCycle(): Promise<void> {
     const { everyMs } = this.#context;
     await this.#claims.mustHaveNoConflict();
     if (this.#newest === undefined) await this.#takeOver();
@@ -249,39 +250,39 @@ export class Planner {
       return void await this.#claims.mustOwnFolder();
     }
     const startMs = await this.#bucketMs();
-    this.#unanswered = 0;
-    await this.#withhold(Math.max(DEFERRED_DELETE_CYCLES * everyMs, REQUEST_TIMEOUT_MS));
+    this.#bucketFailures = 0;
+    await this.#deferDeletes(Math.max(DEFERRED_DELETE_CYCLES * everyMs, REQUEST_TIMEOUT_MS));
     try {
-      const asked = await this.#ask(startMs);
+      const asked = await this.#runSurvey(startMs);
       this.#isIdle = this.#isUnchanged(asked.partitions);
       if (!this.#isIdle || this.#isRestorePointDue) await this.#writeRestorePoint(asked);
     } finally {
       this.#running = [];
-      if (!this.#stop.signal.aborted) await this.#withhold(0);
+      if (!this.#stop.signal.aborted) await this.#deferDeletes(0);
     }
   }
 
-  /** Learns from the newest moment how far the bucket is. From an older one, it would only upload something twice. */
+  /** Initializes the planner from the latest restore point. Using an older one would only cause duplicate uploads. */
   async #takeOver(): Promise<void> {
     const { clock, everyMs, folder, metadata, cycleMsMax, store } = this.#context;
     let listed: ListedRestorePoint | undefined;
-    // A bucket that allows no deletions has years of them.
-    for (const day of (await store.folders(`${folder}/moments/`)).reverse()) {
+    // List only the latest day. A bucket that denies deletes accumulates years of restore points.
+    for (const day of (await store.folders(`${folder}/restore-points/`)).reverse()) {
       listed ??= (await listRestorePoints(store, folder, day)).at(-1);
     }
-    const moment = listed && await readRestorePoint(this.#context, listed.name).catch((error) => {
+    const restorePoint = listed && await readRestorePoint(this.#context, listed.name).catch((error) => {
       const isGone = error.kind === "missing" || error.kind === "archived";
       if (!isGone && !(error instanceof MalformedError)) throw error;
     });
     await this.#confirm();
     const isClaimed = await this.#claims.mustOwnFolder();
-    if (!moment) return void (this.#newest = null);
-    // Its claim was written before it. Without that, nothing says whose history it is.
+    if (!restorePoint) return void (this.#newest = null);
+    // A claim precedes every restore point. Without one, the restore point's origin cannot be established.
     if (!isClaimed) throw await reportConflict(this.#context, `${listed!.name} has no claim`);
-    this.#verifier.onTails(moment.tails.map((name) => `${folder}/${name}`));
-    const currentMs = clock.nowMs() - Math.max(0, await store.nowMs() - moment.startMs);
-    let isAhead = moment.indexAfter > this.#parts.applied();
-    await clock.turns.forEach(moment.partitions, ({ bytes, name, second }) => {
+    this.#verifier.onTails(restorePoint.tails.map((name) => `${folder}/${name}`));
+    const currentMs = clock.nowMs() - Math.max(0, await store.nowMs() - restorePoint.startMs);
+    let isAhead = restorePoint.indexAfter > this.#parts.applied();
+    await clock.turns.forEach(restorePoint.partitions, ({ bytes, name, second }) => {
       const info = metadata.state.partitions.get(name);
       for (const segment of info?.segments ?? []) {
         if (segment.number > second.segment || segment.generation > 0 || isFolded(segment)) {
@@ -291,7 +292,7 @@ export class Planner {
         if (segment.count !== null && !segment.mayHaveLost) {
           isAhead ||= segment.length! < end.position;
         } else isAhead ||= segment.count === null && segment.number < second.segment;
-        // An older one may have had an object that has vanished. Its pieces are deleted.
+        // Skip old segments. Their object may have been lost after their chunks were deleted.
         const isYoung = segment.count === null || clock.wallMs() - segment.sealedMs < cycleMsMax;
         if (segment.stored === null && isYoung) {
           this.#covered.set(keyOf(name, segment.number), end);
@@ -303,7 +304,7 @@ export class Planner {
     }
     this.#plannedMs = currentMs;
     if (listed!.isWhole) this.#inherited = { currentMs, shownFromMs: clock.nowMs() + everyMs };
-    await this.#remember(moment);
+    await this.#remember(restorePoint);
   }
 
   async #remember({ indexBefore, partitions: all, timeMs }: RestorePoint): Promise<void> {
@@ -316,25 +317,25 @@ export class Planner {
   }
 
   /**
-   * The bucket's time. ⛔ If the cluster's clock and the newest moment both say that it is far ahead, the cluster's counts.
-   * Otherwise one wrong answer makes the sweep delete the whole week, and all later moments follow one in the future.
+   * Returns the bucket's time. ⛔ Falls back to cluster time if the bucket is far ahead of both that and the latest
+   * restore point. One bad value would otherwise expire all restore points, and date all later ones in the future.
    */
   async #bucketMs(): Promise<number> {
     const { clock, logger, store } = this.#context;
-    const toldMs = await store.nowMs(), limitMs = clock.wallMs() + AHEAD_MS_MAX;
-    if (toldMs <= limitMs || (this.#newest?.timeMs ?? Infinity) > limitMs) {
-      return Math.floor(toldMs);
+    const reportedMs = await store.nowMs(), limitMs = clock.wallMs() + AHEAD_MS_MAX;
+    if (reportedMs <= limitMs || (this.#newest?.timeMs ?? Infinity) > limitMs) {
+      return Math.floor(reportedMs);
     }
     if (this.#clockWarnings.admit(clock.nowMs())) {
-      const told = new Date(toldMs).toISOString();
-      logger.log("warn", "the bucket's clock is far ahead: the backup uses the cluster's", {
-        told,
+      const bucketTime = new Date(reportedMs).toISOString();
+      logger.log("warn", "the bucket's clock is far ahead; using cluster time for the backup", {
+        bucketTime,
       });
     }
     return Math.floor(clock.wallMs());
   }
 
-  /** Without a majority no partition can answer, and none is silent for that. */
+  /** Refreshes metadata. Without a quorum no leader can respond, so that time does not count as unresponsiveness. */
   async #confirm(): Promise<void> {
     await this.#context.metadata.refresh().catch((error) => {
       this.#unresponsiveSinceMs.clear();
@@ -357,7 +358,7 @@ export class Planner {
     return this.#isUnchanged(partitions);
   }
 
-  /** Whether the newest moment has the present metadata, and these answers. */
+  /** Whether the latest restore point already has the current metadata and these end offsets. */
   #isUnchanged(partitions: readonly Surveyed[]): boolean {
     const newest = this.#newest;
     if (!newest || newest.indexBefore < this.#changedIndex) return false;
@@ -369,23 +370,23 @@ export class Planner {
   }
 
   /**
-   * Compaction may replace a segment within a second, and retention delete it. If the nodes didn't keep its log until the end
-   * of the round, a busy `$offsets` alone would spoil each round.
+   * Makes all nodes defer log deletions for `ms`. Compaction or retention can remove a segment within a second, so a
+   * busy `$offsets` topic alone would otherwise fail every cycle.
    */
-  async #withhold(ms: number): Promise<void> {
+  async #deferDeletes(ms: number): Promise<void> {
     const { call, isLive, metadata } = this.#context;
     const nodes = [...metadata.state.nodes.keys()].filter(isLive);
-    await Promise.allSettled(nodes.map((node) => call(node, "withhold", ms)));
+    await Promise.allSettled(nodes.map((node) => call(node, "deferDeletes", ms)));
   }
 
-  async #ask(startMs: number): Promise<Asked> {
+  async #runSurvey(startMs: number): Promise<SurveyResult> {
     await this.#confirm();
     const snapshot = await this.#log.begin(startMs);
     const survey = this.#survey();
     try {
       await this.#context.clock.turns.next("background");
       await survey.queryFirstPass();
-      await survey.askAgain();
+      await survey.querySecondPass();
       return {
         startMs,
         snapshot,
@@ -399,49 +400,49 @@ export class Planner {
     }
   }
 
-  async #writeRestorePoint({ snapshot, partitions: surveyed, ...asked }: Asked): Promise<void> {
+  async #writeRestorePoint({ snapshot, partitions: surveyed, ...asked }: SurveyResult): Promise<void> {
     const { clock, folder, store, writer } = this.#context;
     const { uploader } = this.#parts;
-    // ⛔ M7. No node's clock counts. A store that tells whole seconds may mean the end of that second.
-    const toldMs = await this.#bucketMs();
-    const latestMs = toldMs % 1000 === 0 ? toldMs + 999 : toldMs;
+    // ⛔ M7. Use only the bucket's clock. If it has a resolution of one second, assume the end of that second.
+    const reportedMs = await this.#bucketMs();
+    const latestMs = reportedMs % 1000 === 0 ? reportedMs + 999 : reportedMs;
     const timeMs = Math.max(latestMs, (this.#newest?.timeMs ?? 0) + 1, this.#triedMs + 1);
     this.#triedMs = timeMs;
     const wasDue = this.#isRestorePointDue;
-    // ⛔ M4. All that the moment names is in the bucket before it.
+    // ⛔ M4. Upload everything that the restore point references before writing it.
     const partitions = await this.#upload(surveyed, timeMs);
     const snapshotName = snapshotObjectName(folder, snapshot.index);
     if (snapshot.object !== null) {
-      await uploader.put(snapshotName, snapshot.object, { looksFirst: true });
+      await uploader.put(snapshotName, snapshot.object, { checksFirst: true });
       snapshot.object = null;
     }
     const tails = this.#uploads.tails.slice(-TAILS_MAX).map((name) =>
       name.slice(folder.length + 1)
     );
-    const moment = { ...asked, timeMs, snapshotIndex: snapshot.index, tails, partitions };
+    const restorePoint = { ...asked, timeMs, snapshotIndex: snapshot.index, tails, partitions };
     const isWhole = !partitions.some(({ isUnresponsive }) => isUnresponsive);
-    const name = restorePointObjectName(folder, { ...moment, writer, isWhole });
-    if (await this.#isLate(asked)) throw tooLong();
+    const name = restorePointObjectName(folder, { ...restorePoint, writer, isWhole });
+    if (await this.#isLate(asked)) throw cycleTimeout();
     this.#stop.signal.throwIfAborted();
     await clock.turns.next("background");
-    const object = encodeRestorePoint(moment);
-    const failure = await uploader.put(name, object, { looksFirst: false })
+    const object = encodeRestorePoint(restorePoint);
+    const failure = await uploader.put(name, object, { checksFirst: false })
       .then(() => null, (error: Error) => error);
     if (await this.#isLate(asked)) {
       await store.delete(name);
-      throw tooLong();
+      throw cycleTimeout();
     }
     if (failure !== null) throw failure;
     snapshot.usedMs = asked.startMs;
-    // A repair may have added others meanwhile.
+    // Keep the tail objects that a repair has added meanwhile.
     const named = new Set(tails.map((name) => `${folder}/${name}`));
     this.#verifier.onTails([...named]);
     const later = this.#uploads.tails.splice(0).filter((name) => !named.has(name));
     this.#uploads.tails.push(...later);
     if (wasDue && snapshot.budgetBytes > 0) this.#isRestorePointDue = false;
-    await this.#remember(moment);
+    await this.#remember(restorePoint);
     this.#verifier.onRestorePoint({
-      indexBefore: moment.indexBefore,
+      indexBefore: restorePoint.indexBefore,
       objects: [
         { name, checksum: checksumIn(object) },
         { name: snapshotName, checksum: snapshot.checksum },
@@ -451,12 +452,12 @@ export class Planner {
     });
   }
 
-  /** ⛔ M5. Otherwise a planner stands still for eight days, and then writes a moment whose segments the sweep has deleted. */
+  /** Whether the cycle has timed out. ⛔ M5. A planner paused for days could otherwise reference deleted segments. */
   async #isLate({ startMs }: { startMs: number }): Promise<boolean> {
     return await this.#bucketMs() - startMs > this.#context.cycleMsMax;
   }
 
-  /** Uploads what the bucket lacks up to the second answers, and returns the partitions as the moment has them. */
+  /** Uploads the missing data up to the second pass, and returns the partition entries of the restore point. */
   async #upload(surveyed: readonly Surveyed[], timeMs: number): Promise<RestorePointPartition[]> {
     const { clock, everyMs, sealedUploadsMax, sharedBytes, silentMs } = this.#context;
     const uploadsMax = surveyed.length + sealedUploadsMax;
@@ -466,11 +467,11 @@ export class Planner {
     await clock.turns.forEach(surveyed, (partition) => {
       const uploads = this.#plan(partition, covered);
       if (uploads === null) {
-        const evidence = `it has more of ${partition.info.name} than this cluster`;
+        const evidence = `the backup has more records of ${partition.info.name} than this cluster`;
         return reportConflict(this.#context, evidence).then((error) => Promise.reject(error));
       }
       const ownBytes = bytesOf(uploads);
-      // Partitions with little to upload don't wait behind one with much.
+      // Rank by size, so that small uploads do not wait behind large ones.
       const rank = Math.ceil(Math.log2(Math.max(1, ownBytes / sharedBytes)) / 4);
       for (const upload of uploads) {
         upload.rank = partition.info.name === INTERNAL_OFFSETS_TOPIC ? -1 : rank;
@@ -480,15 +481,15 @@ export class Planner {
     });
     this.#covered = covered;
     this.#backlogBytes = count > uploadsMax ? bytes : 0;
-    if (count > uploadsMax) throw new UnavailableError(`${count} segments wait for their upload`);
+    if (count > uploadsMax) throw new UnavailableError(`${count} segments are awaiting upload`);
     this.#running = planned.flatMap(({ uploads }) => uploads);
-    // A backup that is up to date doesn't wait for a large topic that joins it. The first one waits for all, and so does the
-    // next one after an outage.
+    // An up-to-date backup does not wait for a large topic that was newly included. The first cycle, and the first one
+    // after an outage, wait for all uploads.
     const waitMs = Math.max(everyMs, silentMs);
-    const patienceMs = clock.nowMs() - this.#plannedMs < DEFERRED_DELETE_CYCLES * waitMs
+    const timeoutMs = clock.nowMs() - this.#plannedMs < DEFERRED_DELETE_CYCLES * waitMs
       ? waitMs
       : Infinity;
-    const purpose = { kind: "minutes" as const, timeMs, spreadMs: everyMs / 2, patienceMs };
+    const purpose = { kind: "minutes" as const, timeMs, spreadMs: everyMs / 2, timeoutMs };
     await this.#uploads.run(this.#running, purpose);
     this.#uploads.tails.splice(0, this.#uploads.tails.length - TAILS_MAX);
     const failingSinceMs: FailingSince = new Map(), partitions: RestorePointPartition[] = [];
@@ -503,20 +504,20 @@ export class Planner {
     return partitions;
   }
 
-  /** Returns what is to be uploaded of a partition. `covered` gets what is still of use. `null`: the bucket has more. */
+  /** Returns a partition's uploads, or `null` if the bucket is ahead of it. Adds the usable chunks to `covered`. */
   #plan(partition: Surveyed, covered: Map<string, LogEnd>): Upload[] | null {
     const { info, segments } = partition, uploads: Upload[] = [];
-    if (partition.isUnresponsive) partition.second = this.#standing(partition, segments.at(-1)!);
+    if (partition.isUnresponsive) partition.second = this.#uploadedEnd(partition, segments.at(-1)!);
     for (const segment of segments) {
       const from = this.#coveredOf(info.name, segment);
       if (from !== NO_END) covered.set(keyOf(info.name, segment.number), from);
       if (segment.number > partition.second.segment) continue;
-      // Without replicas it is a hole that a restore has left.
+      // A segment without replicas or object is a hole left by a restore.
       if (this.#uploads.hasObject(segment) || segment.replicas.length === 0) continue;
       const to = endIn(partition, segment), bytes = to.bytes - from.bytes;
       if (to.position < from.position && segment.count === null) return null;
       if (to.position <= from.position) continue;
-      // Its object is needed anyway. If most of it would be in the tail, too, only the object is written.
+      // The segment object is needed eventually. Upload it now if a chunk would duplicate most of it.
       const isObject = segment.generation > 0 || (segment.count !== null &&
         bytes >= Math.max(this.#context.pieceBytes, segment.bytes! / 2));
       const part = isObject ? null : { from: from.position, to: to.position, bytes };
@@ -525,7 +526,7 @@ export class Planner {
     return uploads;
   }
 
-  /** Notes what was uploaded of a partition. Returns its place in the moment, or why there can be no moment. */
+  /** Records a partition's upload results. Returns its restore point entry, or the reason why the cycle fails. */
   #conclude(
     partition: Surveyed,
     uploads: readonly Upload[],
@@ -540,23 +541,23 @@ export class Planner {
       if (isDone) {
         if (!isObject) this.#covered.set(keyOf(name, segment.number), endIn(partition, segment));
       } else if (now?.topicEpoch === topicEpoch && segment.number < now.segments[0]!.number) {
-        // It was trimmed before its upload. With a retention of seconds there would hardly be any moment otherwise.
+        // The segment was deleted before its upload. Omit it, or a retention of seconds would fail almost every cycle.
         [firstSegment, failed] = [segment.number + 1, undefined];
       } else if (this.#uploads.isLost(upload)) this.#verifier.onLost(segment);
       else failed ??= upload;
     }
     let { first, isUnresponsive, second } = partition;
     if (failed !== undefined) {
-      const problem = `${name} could not be uploaded: ${failed.reason}`;
-      // The next round is without the deleted topic.
+      const problem = `failed to upload ${name}: ${failed.reason}`;
+      // The topic was deleted, so the next cycle omits it.
       if (now?.topicEpoch !== topicEpoch) return problem;
       failingSinceMs.set(name, this.#failingSinceMs.get(name) ?? clock.nowMs());
       const isDue = failed.isPostponed || clock.nowMs() - failingSinceMs.get(name)! >= silentMs;
-      // ⛔ B3. This topic is compacted without the bucket. If it ended at a sealed segment, it would lack keys.
+      // ⛔ B3. Compaction of this topic does not wait for uploads, so ending it at a sealed segment could lose keys.
       const losesKeys = name === INTERNAL_OFFSETS_TOPIC && failed.segment.count !== null &&
         partition.info.compaction.generation > 0;
       if (!isDue || losesKeys) return problem;
-      [isUnresponsive, second] = [true, this.#standing(partition, failed.segment)];
+      [isUnresponsive, second] = [true, this.#uploadedEnd(partition, failed.segment)];
     }
     const old = this.#newest?.partitions.get(name)?.first;
     const isOldGood = old?.segment === second.segment && old.position <= second.position;
@@ -565,8 +566,8 @@ export class Planner {
     return { name, topicEpoch, first, second, bytes, firstSegment, isUnresponsive };
   }
 
-  /** Where the bucket ends in this segment. */
-  #standing({ info }: Surveyed, segment: SegmentInfo): Surveyed["second"] {
+  /** Returns the end of this segment's data in the bucket. */
+  #uploadedEnd({ info }: Surveyed, segment: SegmentInfo): Surveyed["second"] {
     const covered = this.#coveredOf(info.name, segment);
     const isCut = segment.count !== null && covered.position > segment.length!;
     return { ...isCut ? endOf(segment) : covered, segment: segment.number };
@@ -577,12 +578,12 @@ export class Planner {
   }
 }
 
-/** A partition never has a number twice, not even after its topic was deleted. */
+/** The key is unique, because a partition name never reuses a segment number, even after its topic is deleted. */
 function keyOf(partition: string, segment: number): string {
   return `${segment} ${partition}`;
 }
 
-/** How much of a segment the moment names. ⛔ Rule 2: a leader's answer and a seal have only committed records. */
+/** Returns the segment's end in the restore point. ⛔ Rule 2: survey results and seals cover only committed records. */
 function endIn({ second }: Surveyed, segment: SegmentInfo): LogEnd {
   return segment.number === second.segment ? second : endOf(segment);
 }
@@ -591,6 +592,6 @@ function endOf({ bytes, count, length }: SegmentInfo): LogEnd {
   return { position: length ?? 0, offset: count ?? 0, bytes: bytes ?? 0 };
 }
 
-function tooLong(): UnavailableError {
-  return new UnavailableError("the round took too long for a moment: the next one has less to do");
+function cycleTimeout(): UnavailableError {
+  return new UnavailableError("backup cycle timed out; no restore point was written");
 }

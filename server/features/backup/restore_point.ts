@@ -1,15 +1,15 @@
 /**
- * A moment: how far each partition was, and the metadata of that time. It needs one snapshot of metadata, and has the commands
- * since then itself. Both kinds of objects begin with the format (1 byte), and end with a SHA-256 of all before it.
- * It has no key, so whoever can write to the bucket can replace it.
+ * The format of restore points and metadata snapshots. A restore point records each partition's end offset and the
+ * metadata at one time. It references a snapshot, and contains the commands since then. Both objects start with a
+ * format byte and end with a SHA-256 of their content. The hash is not keyed, so it does not prevent forgery.
  *
- * | bytes of a moment | field |
- * | ----------------- | ----- |
+ * | bytes | field of a restore point |
+ * | ----- | ------------------------ |
  * | … | {@link HEAD} |
- * | 4 | count of partitions. For each, with numbers in groups of 7 bits: |
- * | 1, 4 + n | flags: 1 it is silent; 2 its name and first segment number follow. Otherwise it is the next one of its topic |
- * | … | the second answer: segment, position, offset; its bytes; `firstSegment` |
- * | … | flag 4, if the first answer is another one: segment, position, offset |
+ * | 4 | number of partitions. For each partition, with numbers as varints: |
+ * | 1, 4 + n | flags: 1 = unresponsive; 2 = name and topic epoch follow, else it is the topic's next partition |
+ * | … | the second pass: segment, position, offset; payload bytes; `firstSegment` |
+ * | … | with flag 4, if the first pass differs: segment, position, offset |
  *
  * @module
  */
@@ -44,12 +44,12 @@ import {
 } from "../../metadata/mod.ts";
 import { BUCKET_FORMAT, mustKnowFormat, type ObjectSource } from "./data_object.ts";
 import { mustBeValidRestorePoint, mustBeValidState } from "./restore_point_checks.ts";
-import type { Answer, IndexedCommand, RestorePoint } from "./restore_point_types.ts";
+import type { SurveyedEnd, IndexedCommand, RestorePoint } from "./restore_point_types.ts";
 import { parseRestorePointName, type RestorePointName, snapshotObjectName } from "./names.ts";
 
-/** Size limit for a restore point's object, in bytes. It has up to 16 MiB of commands, and names of partitions and tails. */
+/** Size limit for a restore point, in bytes. It contains up to 16 MiB of commands, plus partition and tail names. */
 const RESTORE_POINT_BYTES_MAX = 96 * 1024 * 1024;
-/** A decoded item takes far more memory than its bytes, so the size limit alone isn't enough. */
+/** Limits list lengths, because a decoded item uses far more memory than its encoding. */
 const LIST_LIMITS = { countMax: 1_000_000 } as const;
 const IS_UNRESPONSIVE = 1;
 const HAS_NAME = 2;
@@ -65,13 +65,13 @@ const HEAD = struct<Omit<RestorePoint, "partitions">>({
   tails: list(string, LIST_LIMITS),
 });
 
-/** The bytes of a moment's object. */
-export function encodeRestorePoint(moment: RestorePoint): Uint8Array {
+/** Encodes a restore point object. */
+export function encodeRestorePoint(restorePoint: RestorePoint): Uint8Array {
   const writer = new ByteWriter().u8(BUCKET_FORMAT);
-  HEAD.write(writer, moment);
-  writer.u32(moment.partitions.length);
+  HEAD.write(writer, restorePoint);
+  writer.u32(restorePoint.partitions.length);
   let next = "";
-  for (const partition of moment.partitions) {
+  for (const partition of restorePoint.partitions) {
     const { topicEpoch, first, isUnresponsive, name, second } = partition;
     const hasName = name !== next, hasFirst = !isSameLogEnd(first, second);
     writer.u8(
@@ -88,14 +88,14 @@ export function encodeRestorePoint(moment: RestorePoint): Uint8Array {
   return withDigest(writer);
 }
 
-/** Reads the object with this name. @throws {ObjectStoreError | MalformedError} */
+/** Reads and validates a restore point. @throws {ObjectStoreError | MalformedError} */
 export async function readRestorePoint(
   source: ObjectSource,
   objectName: string,
 ): Promise<RestorePoint> {
   const reader = await readChecked(source, { name: objectName, bytesMax: RESTORE_POINT_BYTES_MAX });
   let name = "", topicEpoch = 0;
-  const moment = {
+  const restorePoint = {
     ...HEAD.read(reader),
     partitions: readList(reader, () => {
       const flags = reader.u8();
@@ -108,71 +108,72 @@ export async function readRestorePoint(
       return { name, topicEpoch, first, second, bytes, firstSegment, isUnresponsive };
     }, LIST_LIMITS),
   };
-  mustBeValidRestorePoint(moment);
-  return moment;
+  mustBeValidRestorePoint(restorePoint);
+  return restorePoint;
 }
 
-/** A moment in the list of a folder. */
+/** A restore point found by listing a folder. */
 export interface ListedRestorePoint extends RestorePointName {
-  /** Of its object. */
+  /** The object name. */
   readonly name: string;
 }
 
-/** The moments of a cluster, the oldest first. `day`: only those of that date, such as `2026-12-22`. */
+/** Lists a folder's restore points, oldest first. `day` restricts them to one date, such as `2026-12-22`. */
 export async function listRestorePoints(
   store: Pick<ObjectStore, "list">,
   folder: string,
   day = "",
 ): Promise<ListedRestorePoint[]> {
-  const moments: ListedRestorePoint[] = [];
-  for await (const { name } of listObjects(store, `${folder}/moments/${day}`)) {
+  const restorePoints: ListedRestorePoint[] = [];
+  for await (const { name } of listObjects(store, `${folder}/restore-points/${day}`)) {
     const parsed = parseRestorePointName(name);
-    if (parsed !== null) moments.push({ ...parsed, name });
+    if (parsed !== null) restorePoints.push({ ...parsed, name });
   }
-  return moments;
+  return restorePoints;
 }
 
-/** The bytes of the object for what `encodeSnapshot()` has returned. */
+/** Wraps the output of `encodeSnapshot()` in a snapshot object. */
 export function encodeSnapshotObject(snapshot: Uint8Array): Uint8Array {
   const writer = new ByteWriter(1 + snapshot.length + SHA256_BYTES);
   return withDigest(writer.u8(BUCKET_FORMAT).raw(snapshot));
 }
 
 /**
- * Reads metadata as it was before the moment's step 1; with a clock, in several turns. The moment's commands behind `indexBefore` take it to step 3.
+ * Reads the metadata as it was before step 1 of the restore point's survey. Yields to the event loop if given a clock.
+ * The commands after `indexBefore` advance the result to step 3.
  *
  * @throws {ObjectStoreError | MalformedError}
  */
 export async function readStateBefore(
   source: ObjectSource & { clock?: Clock },
-  { folder, moment }: { folder: string; moment: RestorePoint },
+  { folder, restorePoint }: { folder: string; restorePoint: RestorePoint },
 ): Promise<MetadataState> {
-  const name = snapshotObjectName(folder, moment.snapshotIndex);
+  const name = snapshotObjectName(folder, restorePoint.snapshotIndex);
   const reader = await readChecked(source, { name, bytesMax: GET_BYTES_MAX });
   const state = source.clock === undefined
     ? decodeSnapshot(reader.rest())
     : await source.clock.turns.run(decodeSnapshotInSteps(reader.rest()));
   mustBeValidState(state);
-  for (const { bytes, index } of moment.commands) {
-    if (index <= moment.indexBefore) state.apply(decodeCommand(bytes), []);
+  for (const { bytes, index } of restorePoint.commands) {
+    if (index <= restorePoint.indexBefore) state.apply(decodeCommand(bytes), []);
   }
   await source.clock?.turns.next("background");
   mustBeValidState(state);
   return state;
 }
 
-/** The SHA-256 at the end of a moment's or a snapshot's bytes. */
+/** Returns the trailing SHA-256 of an encoded restore point or snapshot. */
 export function checksumIn(object: Uint8Array): string {
   return object.subarray(-SHA256_BYTES).toHex();
 }
 
-/** Reads a moment or a snapshot, and returns its verified checksum. @throws {ObjectStoreError | MalformedError} */
+/** Reads a restore point or snapshot, and returns its verified checksum. @throws {ObjectStoreError | MalformedError} */
 export async function readChecksum(source: ObjectSource, name: string): Promise<string> {
   return checksumIn(await readIntact(source, { name, bytesMax: GET_BYTES_MAX }));
 }
 
-/** Whether both name the same place. */
-export function isSameLogEnd(a: Answer, b: Answer): boolean {
+/** Whether two ends have the same segment and position. */
+export function isSameLogEnd(a: SurveyedEnd, b: SurveyedEnd): boolean {
   return a.segment === b.segment && a.position === b.position;
 }
 
@@ -194,15 +195,15 @@ async function readIntact(
 ): Promise<Uint8Array> {
   const { bytes } = await store.get(name, { bytesMax }).catch((error) => {
     if (!isObjectStoreError(error, "invalid")) throw error;
-    throw new MalformedError(`The object ${name} is damaged: ${error.message}.`);
+    throw new MalformedError(`The object ${name} is corrupt: ${error.message}.`);
   });
   const end = bytes.length - SHA256_BYTES;
-  // Another format may have another checksum.
+  // Check the format first, because another format may use a different checksum.
   if (end >= 1) mustKnowFormat(bytes[0]!);
   if (
     end < 1 || await (sha256 ?? sha256Of)(bytes.subarray(0, end)) !== bytes.subarray(end).toHex()
   ) {
-    throw new MalformedError(`The object ${name} is damaged: it has a wrong checksum.`);
+    throw new MalformedError(`The object ${name} is corrupt: checksum mismatch.`);
   }
   return bytes;
 }
@@ -212,12 +213,12 @@ function nameAfter(name: string): string {
   return partitionName(topic, index + 1);
 }
 
-function writeLogEnd(writer: ByteWriter, { offset, position, segment }: Answer): void {
+function writeLogEnd(writer: ByteWriter, { offset, position, segment }: SurveyedEnd): void {
   writeVarint(writer, segment);
   writeVarint(writer, position);
   writeVarint(writer, offset);
 }
 
-function readLogEnd(reader: ByteReader): Answer {
+function readLogEnd(reader: ByteReader): SurveyedEnd {
   return { segment: readVarint(reader), position: readVarint(reader), offset: readVarint(reader) };
 }

@@ -1,7 +1,7 @@
 /**
- * ⛔ U4. Checks the content of a restore point and its metadata. A valid digest only shows that the bytes are complete: whoever can
- * write to the bucket can compute one. The code that uses these values asserts their invariants, and a failed assertion stops a
- * node.
+ * Validates the content of a restore point and its metadata. ⛔ U4. A valid digest proves only integrity, because anyone
+ * with write access to the bucket can compute one. Downstream code asserts the invariants of these values, and a failed
+ * assertion stops the node.
  *
  * @module
  */
@@ -15,15 +15,15 @@ import {
   type PartitionInfo,
   SEGMENT_NUMBER_MAX,
 } from "../../metadata/mod.ts";
-import type { Answer, RestorePoint } from "./restore_point_types.ts";
+import type { SurveyedEnd, RestorePoint } from "./restore_point_types.ts";
 import { parseTailName } from "./names.ts";
 
-/** The last time that a `Date` can show, in milliseconds since 1970. */
+/** The largest time that a `Date` can represent, in Unix milliseconds. */
 const TIME_MS_MAX = 8.64e15;
-/** A topic's name is one part of an object's name. */
+/** Topic names that are valid as one component of an object name. */
 const TOPIC_NAME = /^[!-.0-~]{1,255}$/;
 
-/** @throws {MalformedError} if a name or a number is impossible. */
+/** @throws {MalformedError} if a name or a number is invalid. */
 export function mustBeValidRestorePoint(
   { partitions, startMs, tails, timeMs }: RestorePoint,
 ): void {
@@ -35,13 +35,13 @@ export function mustBeValidRestorePoint(
   }
   for (const { first, name, second } of partitions) {
     const isOrdered = (first.segment - second.segment || first.position - second.position) <= 0;
-    if (!isAnswer(first) || !isAnswer(second) || !isOrdered) {
-      throw invalid("end of the partition", name);
+    if (!isValidEnd(first) || !isValidEnd(second) || !isOrdered) {
+      throw invalid("end offset for the partition", name);
     }
   }
 }
 
-/** @throws {MalformedError} if a name is impossible, or a partition's segments are inconsistent. */
+/** @throws {MalformedError} if a name is invalid, or a partition's segments are inconsistent. */
 export function mustBeValidState({ topics }: MetadataState): void {
   const folders = new Set<string>();
   for (const { name, partitions } of topics.values()) {
@@ -54,7 +54,7 @@ export function mustBeValidState({ topics }: MetadataState): void {
   }
 }
 
-/** Adds the folders that it names to `folders`. */
+/** Validates a partition, and adds the folders that it references to `folders`. */
 function mustBeValidPartition({ name, segments }: PartitionInfo, folders: Set<string>): void {
   const open = segments.at(-1);
   if (
@@ -81,7 +81,7 @@ function mustBeValidPartition({ name, segments }: PartitionInfo, folders: Set<st
   }
 }
 
-function isAnswer({ offset, position, segment }: Answer): boolean {
+function isValidEnd({ offset, position, segment }: SurveyedEnd): boolean {
   return segment <= SEGMENT_NUMBER_MAX && offset <= position;
 }
 

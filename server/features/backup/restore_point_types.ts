@@ -4,53 +4,53 @@
  * @module
  */
 
-/** A committed end of a partition, where an append ended. Position and offset count from the segment's beginning. */
-export interface Answer {
+/** A partition's committed end at an append boundary. The position and the offset are segment-relative. */
+export interface SurveyedEnd {
   readonly segment: number;
   readonly position: number;
   readonly offset: number;
 }
 
-/** A command of metadata, as it is in Raft's log. */
+/** An encoded metadata command and its Raft index. */
 export interface IndexedCommand {
   readonly index: number;
   readonly bytes: Uint8Array;
 }
 
-/** One partition in a moment. */
+/** One partition's entry in a restore point. */
 export interface RestorePointPartition {
   readonly name: string;
   readonly topicEpoch: number;
-  /** Of step 1. For a partition that was created later: its beginning. */
-  readonly first: Answer;
-  /** Of step 3. `$offsets` has that of step 2 as both. */
-  readonly second: Answer;
-  /** Payload bytes of the second answer's segment up to there. */
+  /** The end found by the first pass (step 1). For a partition created later, its start. */
+  readonly first: SurveyedEnd;
+  /** The end found by the second pass (step 3). For `$offsets`, both fields have the result of step 2. */
+  readonly second: SurveyedEnd;
+  /** Payload bytes in the segment of `second`, up to that position. */
   readonly bytes: number;
-  /** The segments before this number were deleted before their upload, and are left out. 0: none is. */
+  /** Segments below this number were deleted before their upload and are omitted. 0 if there are none. */
   readonly firstSegment: number;
-  /** It didn't answer, or couldn't be uploaded. It ends where the bucket ends, which may be at the end of a sealed segment. */
+  /** Whether the survey or the upload failed. The partition then ends with its uploaded data, possibly at a seal. */
   readonly isUnresponsive: boolean;
 }
 
 /**
- * ⛔ When a moment is written, the bucket has for each partition: the segments of `indexBefore` in the generation that they had
- * then, and generation 0 of those that began since, up to the second answer. Each is there as its own object, or in pieces.
- * Not there are segments that were damaged on all nodes, and those that were dropped at their seal for having no entries.
+ * A restore point. ⛔ When it is written, the bucket contains each partition's segments as of `indexBefore`, in their
+ * generation at that time, and generation 0 of later segments up to `second`. Each is a segment object or a set of
+ * chunks. The exceptions are segments that were corrupt on all nodes, and empty ones that were dropped when sealed.
  */
 export interface RestorePoint {
-  /** The bucket's time after the last answer, milliseconds since 1970. The moment has nothing later. */
+  /** Bucket time after the survey, in Unix milliseconds. The restore point contains no later data. */
   readonly timeMs: number;
-  /** The bucket's time before the first question. The moment has all that was acknowledged then. */
+  /** Bucket time before the survey. The restore point contains everything acknowledged before it. */
   readonly startMs: number;
-  /** Raft indexes: of its snapshot, of metadata before step 1, and after step 3. */
+  /** Raft indexes of the snapshot, of metadata before step 1, and of metadata after step 3. */
   readonly snapshotIndex: number;
   readonly indexBefore: number;
   readonly indexAfter: number;
-  /** All that follow the snapshot, up to `indexAfter`. */
+  /** All commands after the snapshot, up to `indexAfter`. */
   readonly commands: IndexedCommand[];
-  /** The tail objects since the moment before, without the folder. A list of the bucket may not have them yet. */
+  /** Tail objects written since the previous restore point, without the folder. Listings may not show them yet. */
   readonly tails: string[];
-  /** Those of `indexAfter`, except for topics that are not backed up. */
+  /** The partitions as of `indexAfter`, excluding topics that are not backed up. */
   readonly partitions: RestorePointPartition[];
 }

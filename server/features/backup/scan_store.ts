@@ -1,11 +1,11 @@
 /**
- * The bucket as the sweep and the verification read it. Each may list millions of objects, and has hours for that.
+ * Wraps the object store for the sweep and the verification. These scans may list millions of objects over hours.
  *
- * - **Rate limit.** At full speed, the garbage of the pages would add hundreds of MiB to the node.
- * - **Retry budget.** A scan that fails begins again. Without retries, one of 25,000 requests would rarely end if one
- *   request in 10,000 fails. Successful reads earn the retries, so a short scan or a dead bucket still fails at once.
+ * - **Rate limit.** At full speed, garbage from listing pages would add hundreds of MiB to the node's memory.
+ * - **Retry budget.** A failed scan restarts. Without retries, a scan of 25,000 requests rarely finishes at an error
+ *   rate of 1 in 10,000. Successful reads earn retries, so a short scan or an unreachable bucket still fails fast.
  *
- * ⛔ Rule 12. Only reads are repeated: a deletion needs a check for conflicts right before it is sent.
+ * ⛔ Rule 12. Only reads are retried, because each delete needs a conflict check immediately before it is sent.
  *
  * @module
  */
@@ -13,13 +13,13 @@
 import { isObjectStoreError, type ObjectStore, sleep } from "../../../world/mod.ts";
 import type { FolderContext } from "./backup_calls.ts";
 
-/** Ten million objects take 33 minutes. */
+/** Listing rate limit. Ten million objects take 33 minutes. */
 const OBJECTS_PER_SECOND = 5000;
-/** A shorter pause is added to the next one, in milliseconds. */
-const PAUSE_MS_MIN = 100;
-/** This number of successful reads earns one retry. */
+/** Minimum throttling delay, in milliseconds. Shorter delays accumulate. */
+const DELAY_MS_MIN = 100;
+/** Number of successful reads that earn one retry. */
 const READS_PER_RETRY = 100;
-/** Maximum number of retries that a scan saves up. */
+/** Maximum number of retries that a scan can accumulate. */
 const RETRIES_MAX = 20;
 /** The backoff before a retry, in backup cycles. */
 const BACKOFF_CYCLES = 1 / 4;
@@ -31,13 +31,13 @@ type ScanContext = Pick<FolderContext, "clock" | "everyMs" | "store">;
 
 /** The rate limit and the retry budget of one job. */
 export class ScanStore {
-  /** Use it in place of the context's store. */
+  /** The wrapped store, which replaces the context's store. */
   readonly store: ObjectStore;
   readonly #context: ScanContext;
   readonly #signal: AbortSignal;
-  /** Successful reads that no retry has used up. */
+  /** The retry budget, in successful reads. */
   #credit = 0;
-  /** When the rate limit allows the next page. */
+  /** Earliest time at which the rate limit allows the next page. */
   #nextPageMs = -Infinity;
 
   constructor(context: ScanContext, signal: AbortSignal) {
@@ -49,9 +49,9 @@ export class ScanStore {
       head: (name) => this.#read(() => store.head(name)),
       get: (name, range) => this.#read(() => store.get(name, range)),
       list: async (prefix, options) => {
-        // Before the request: a page that waits would reach the old generation.
-        const pauseMs = this.#nextPageMs - clock.nowMs();
-        if (pauseMs >= PAUSE_MS_MIN) await sleep(clock, pauseMs, signal);
+        // Wait before the request. A page held during the delay would be promoted to the old generation.
+        const delayMs = this.#nextPageMs - clock.nowMs();
+        if (delayMs >= DELAY_MS_MIN) await sleep(clock, delayMs, signal);
         const beganMs = clock.nowMs(), page = await this.#read(() => store.list(prefix, options));
         const costMs = 1000 * page.objects.length / OBJECTS_PER_SECOND;
         this.#nextPageMs = Math.max(this.#nextPageMs, beganMs) + costMs;
@@ -60,7 +60,7 @@ export class ScanStore {
     };
   }
 
-  /** A scan begins, with no retries. */
+  /** Resets the retry budget at the start of a scan. */
   begin(): void {
     this.#credit = 0;
   }

@@ -5,7 +5,7 @@ import { ScanStore } from "./scan_store.ts";
 
 const OBJECT = { name: "a", lengthBytes: 1, modifiedMs: 0, isArchived: false };
 
-/** A scan of a store with full pages. `fails`: whether the request with this number, from 1 on, fails. */
+/** A scan of a store that returns full pages. `fails` selects the failing requests by their 1-based number. */
 function scanOf(fails: (request: number) => boolean) {
   const clock = new SimClock(), calls = { count: 0 };
   const page = { objects: Array(PAGE_OBJECTS_MAX).fill(OBJECT), hasMore: true };
@@ -37,7 +37,7 @@ function scanOf(fails: (request: number) => boolean) {
   };
 }
 
-Deno.test("ScanStore lists 5,000 objects a second, and a small bucket without a pause", async () => {
+Deno.test("ScanStore lists 5,000 objects per second, and a small bucket without delay", async () => {
   const { clock, list } = scanOf(() => false), beganMs = clock.nowMs();
   await list(1);
   assert.equal(clock.nowMs(), beganMs);
@@ -45,13 +45,13 @@ Deno.test("ScanStore lists 5,000 objects a second, and a small bucket without a 
   assert.equal(clock.nowMs() - beganMs, 10_000);
 });
 
-Deno.test("ScanStore ends a long scan although one request in 1,000 fails", async () => {
+Deno.test("ScanStore completes a long scan when one request in 1,000 fails", async () => {
   const { calls, list } = scanOf((request) => request % 1000 === 0);
   await list(25_000);
   assert.equal(calls.count, 25_025);
 });
 
-Deno.test("ScanStore gives up on a dead bucket after the retries that the scan has earned", async () => {
+Deno.test("ScanStore fails on an unreachable bucket when its retry budget is exhausted", async () => {
   for (const [good, retries] of [[99, 0], [250, 2], [5000, 20]] as const) {
     const { calls, list } = scanOf((request) => request > good);
     await assert.rejects(list(Infinity), { kind: "unavailable" });
@@ -59,7 +59,7 @@ Deno.test("ScanStore gives up on a dead bucket after the retries that the scan h
   }
 });
 
-Deno.test("ScanStore repeats no deletion, and no read of a scan that has just begun", async () => {
+Deno.test("ScanStore retries neither deletes nor the first reads of a scan", async () => {
   const { calls, clock, list, scan } = scanOf((request) => request > 500);
   await list(500);
   await assert.rejects(clock.settle(scan.store.deleteMany(["a"])), { kind: "unavailable" });

@@ -1,5 +1,5 @@
 /**
- * Lists the objects of segments in parts, so that nobody has to hold the names of all that are folded.
+ * Lists segment objects range by range, so that the names of all folded segments are never in memory together.
  *
  * @module
  */
@@ -15,7 +15,7 @@ import { isFolded, type PartitionInfo, type SegmentInfo } from "../../metadata/m
 import { segmentIdOf, segmentNamesFrom, segmentObjectName, topicPrefixOf } from "./names.ts";
 import { SCAN_LIMIT } from "./scan_store.ts";
 
-/** Where to list. */
+/** The store and folder to list. */
 export interface ListSource {
   readonly store: Pick<ObjectStore, "list">;
   readonly folder: string;
@@ -23,7 +23,7 @@ export interface ListSource {
 
 type Partition = Pick<PartitionInfo, "topicEpoch" | "name" | "segments">;
 
-/** Returns the objects of the segments from the number `from` up to `last` by name, and perhaps those of their other generations. */
+/** Returns the objects of segments `from` to `last`, by name. The result may include other generations. */
 export async function listEntries(
   { folder, store }: ListSource,
   { from, last, partition }: {
@@ -38,15 +38,15 @@ export async function listEntries(
   const listed = new Map<string, ObjectInfo>();
   for await (const object of listObjects(store, prefix, after)) {
     if (object.name <= end) listed.set(object.name, object);
-    // The segments of a full manifest are exactly one page.
+    // Stop here to avoid another request. The segments of a full manifest fill exactly one page.
     if (object.name >= end) break;
   }
   return listed;
 }
 
 /**
- * Visits the objects of all segments of these partitions that aren't folded, and perhaps others of their topics. Topics
- * without folded ranges share the pages of one list. The others take a request for each partition.
+ * Visits the objects of all unfolded segments of these partitions, and possibly other objects of their topics. Topics
+ * without folded ranges share one listing. The others need at least one request per partition.
  */
 export async function listUnfolded(
   source: ListSource,
@@ -65,7 +65,7 @@ export async function listUnfolded(
       const topic = object.name.replace(/\d+\/[^/]+$/, "");
       skipped = topics.has(topic) ? 0 : skipped + 1;
       if (skipped === 0 && !folded.has(topic)) visit(object);
-      // A topic that was deleted, or that a restore leaves out, may have millions of objects, too.
+      // Skip ahead, because a deleted or excluded topic may also have millions of objects.
       else if (folded.has(topic) || skipped >= PAGE_OBJECTS_MAX) {
         after = plain.find((prefix) => prefix > object.name);
         break;

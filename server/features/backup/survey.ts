@@ -1,5 +1,7 @@
 /**
- * The questions of one round: how far is each partition? It also notes which segments a moment of these answers names.
+ * The offset survey of one backup cycle. It queries each partition's committed end, and tracks the segments that the
+ * restore point will reference. Step 1 is a first pass over all partitions, step 2 queries the offsets topic again, and
+ * step 3 is a second pass over the other partitions.
  *
  * @module
  */
@@ -16,39 +18,39 @@ import {
 } from "../../metadata/mod.ts";
 import type { BackupContext, LogEnd } from "./backup_calls.ts";
 
-/** Partitions in one call. Its two sides take about a millisecond each. */
+/** Number of partitions per RPC. Each side then spends about a millisecond on it. */
 const QUERY_BATCH_SIZE = 1024;
-/** How long steps 2 and 3 wait for a leader, milliseconds. While they wait, outputs get ahead of their inputs. */
+/** Time that steps 2 and 3 wait for a leader, in milliseconds. Meanwhile, outputs get ahead of committed offsets. */
 const LATER_STEP_MS = 1000;
-/** Before a leader is called again. */
+/** Backoff before a leader is queried again. */
 const BACKOFF = new Backoff({ minMs: 10, maxMs: 1000 });
 
-/** A log without records. */
+/** The end of an empty log. */
 export const NO_END: LogEnd = { position: 0, offset: 0, bytes: 0 };
 
-/** Where a partition ends. */
+/** The committed end of a partition. */
 export interface PartitionEnd extends LogEnd {
   readonly segment: number;
 }
 
-/** One partition in a round. */
+/** One partition's state in a survey. */
 export interface Surveyed {
   readonly info: PartitionInfo;
   /**
-   * ⛔ M6. Its segments before step 1, without those that had their objects, and all that began since. Compaction and retention
-   * change the list in metadata, and not this one. The last one is open.
+   * ⛔ M6. The segments before step 1 that were not uploaded yet, plus all started since. The last one is open. Unlike
+   * the list in metadata, this one is not modified by compaction or retention.
    */
   readonly segments: SegmentInfo[];
-  /** The beginning of its open segment, until it has answered. A topic that was imported meanwhile has sealed ones before. */
+  /** The result of the first pass. Initially the start of the open segment, after any imported segments. */
   first: PartitionEnd;
   second: PartitionEnd;
   isUnresponsive: boolean;
 }
 
-/** Since when something has failed for each partition, by the node's clock. */
+/** Local time at which each partition started failing. */
 export type FailingSince = Map<string, number>;
 
-/** ⛔ Make it after metadata was refreshed in this round, and {@link close} it. */
+/** Runs one offset survey. ⛔ Create it after refreshing metadata in the same cycle, and {@link close} it afterwards. */
 export class Survey {
   readonly partitions: Map<string, Surveyed> = new Map();
   readonly indexBefore: number;
@@ -56,10 +58,10 @@ export class Survey {
   readonly #context: BackupContext;
   readonly #unresponsiveSinceMs: FailingSince;
   readonly #signal: AbortSignal;
-  /** Those that were not backed up when they were first seen. */
+  /** Partitions that were excluded from the backup when the survey first saw them. */
   readonly #excluded: Set<PartitionInfo> = new Set();
-  /** Why the answers make no moment. */
-  #flaw: string | null = null;
+  /** Why the survey is invalid, or `null` if it is valid. */
+  #failure: string | null = null;
 
   constructor(
     context: BackupContext,
@@ -76,37 +78,37 @@ export class Survey {
     this.close = context.machine.follow((applied) => this.#onApplied(applied));
   }
 
-  /** Step 1. It waits for failovers. */
+  /** Runs step 1, waiting for any failovers. */
   queryFirstPass(): Promise<void> {
-    return this.#ask([...this.partitions.values()], "first", Infinity);
+    return this.#runPass([...this.partitions.values()], "first", Infinity);
   }
 
   /**
-   * Steps 2 and 3. ⛔ M1: what says "done" is older than what was done. Otherwise `invoices` answers, a consumer writes an
-   * invoice and commits its order, `$offsets` answers, and the restored order is done without its invoice.
+   * Runs steps 2 and 3. ⛔ M1: committed offsets must be captured before outputs. Otherwise `invoices` is surveyed, a
+   * consumer writes an invoice and commits its order, and `$offsets` is surveyed. The restore would lose that invoice.
    */
-  async askAgain(): Promise<void> {
+  async querySecondPass(): Promise<void> {
     await this.#confirm();
     const cursors = this.partitions.get(INTERNAL_OFFSETS_TOPIC);
     if (cursors !== undefined) {
-      await this.#ask([cursors], "second", LATER_STEP_MS);
+      await this.#runPass([cursors], "second", LATER_STEP_MS);
       cursors.first = cursors.second;
       await this.#confirm();
     }
     const others = [...this.partitions.values()].filter(({ info }) =>
       info.name !== INTERNAL_OFFSETS_TOPIC
     );
-    await this.#ask(others, "second", LATER_STEP_MS);
+    await this.#runPass(others, "second", LATER_STEP_MS);
   }
 
-  /** Returns the partitions that metadata has now. @throws {UnavailableError} if the round must begin anew. */
+  /** Returns the results for the partitions now in metadata. @throws {UnavailableError} if the cycle must restart. */
   result(): Surveyed[] {
-    if (this.#flaw !== null) throw new UnavailableError(this.#flaw);
+    if (this.#failure !== null) throw new UnavailableError(this.#failure);
     const result: Surveyed[] = [];
     for (const { name, topic } of this.#context.metadata.state.partitions.values()) {
       if (!isBackedUp(topic)) continue;
       const surveyed = this.partitions.get(name);
-      if (surveyed === undefined) throw new UnavailableError(`${name} has just joined the backup`);
+      if (surveyed === undefined) throw new UnavailableError(`${name} was just added to the backup`);
       result.push(surveyed);
     }
     return result;
@@ -127,40 +129,40 @@ export class Survey {
   }
 
   #onApplied(applied: AppliedCommand | null): void {
-    if (applied === null) this.#flaw = "a snapshot has replaced this node's metadata";
-    for (const change of this.#flaw === null ? applied!.changes : []) {
+    if (applied === null) this.#failure = "a Raft snapshot replaced the metadata during the cycle";
+    for (const change of this.#failure === null ? applied!.changes : []) {
       if (change.kind !== "partition") continue;
       const info = this.#context.metadata.state.partitions.get(change.partition);
       const known = this.partitions.get(change.partition);
       if (info === undefined) this.partitions.delete(change.partition);
       else if (known === undefined) this.#add(info);
       else if (known.segments.at(-1) !== openSegmentOf(info)) {
-        // It may have answered more than it has now.
-        if (known.segments.at(-1)!.mayHaveLost) this.#flaw = `${info.name} may have lost messages`;
+        // The leader may have reported records that the sealed segment has lost.
+        if (known.segments.at(-1)!.mayHaveLost) this.#failure = `${info.name} may have lost messages`;
         known.segments.push(openSegmentOf(info));
       }
     }
   }
 
-  /** ⛔ M2. Otherwise a leader that was deposed, and doesn't know it, says 900 when its successor has acknowledged 950. */
+  /** Refreshes metadata. ⛔ M2. Otherwise a deposed leader could report 900 after its successor has acknowledged 950. */
   #confirm(): Promise<void> {
     return this.#context.metadata.refresh();
   }
 
-  /** Each answer has all that was acknowledged before the confirmation that precedes this call. */
-  async #ask(
+  /** Queries the leaders. Each result includes everything acknowledged before the preceding metadata refresh. */
+  async #runPass(
     partitions: readonly Surveyed[],
     step: "first" | "second",
-    patienceMs: number,
+    timeoutMs: number,
   ): Promise<void> {
     const { clock, random, silentMs } = this.#context;
-    const deadlineMs = clock.nowMs() + patienceMs, sinceMs = this.#unresponsiveSinceMs;
+    const deadlineMs = clock.nowMs() + timeoutMs, sinceMs = this.#unresponsiveSinceMs;
     let left = partitions.map((partition) => ({ partition, open: partition.segments.at(-1)! }));
     for (let failures = 1; left.length > 0; failures++) {
       const ends = await this.#queryLeaders(left);
       left = left.filter(({ open, partition }) => {
         const { name } = partition.info, { number } = partition.segments.at(-1)!;
-        // If it is sealed by now, all that was acknowledged in it is before the next one.
+        // If the segment has been sealed meanwhile, the start of the next segment is a valid result.
         const end = ends.get(open) ??
           (number > open.number ? { ...NO_END, segment: number } : null);
         if (end !== null) partition[step] = end;
@@ -173,8 +175,8 @@ export class Survey {
         return !partition.isUnresponsive;
       });
       if (left.length === 0) return;
-      if (this.#flaw !== null || clock.nowMs() > deadlineMs) {
-        throw new UnavailableError(this.#flaw ?? `${left[0]!.partition.info.name} has no leader`);
+      if (this.#failure !== null || clock.nowMs() > deadlineMs) {
+        throw new UnavailableError(this.#failure ?? `${left[0]!.partition.info.name} has no leader`);
       }
       await sleep(clock, Math.min(BACKOFF.delayMs(failures, random), silentMs / 4), this.#signal);
       await this.#confirm();
@@ -194,10 +196,10 @@ export class Survey {
         const names = some.map(({ open, partition }) =>
           [partition.info.name, open.number] as const
         );
-        const answers = await call(node, "ends", names).catch(() => null);
-        if (answers === null) return;
+        const response = await call(node, "ends", names).catch(() => null);
+        if (response === null) return;
         for (const [i, { open }] of some.entries()) {
-          if (answers[i]) ends.set(open, { ...answers[i], segment: open.number });
+          if (response[i]) ends.set(open, { ...response[i], segment: open.number });
         }
       }
     }));

@@ -1,11 +1,11 @@
 /**
- * The daily work on the bucket: it writes the tails of open segments again in larger pieces, and deletes what no
- * offered moment needs. ⛔ It deletes before it writes, because the bucket may be full.
+ * Daily garbage collection of the bucket. A sweep deletes the objects that no retained restore point needs, and
+ * consolidates the tail chunks of open segments. ⛔ It deletes before it writes, because the bucket may be full.
  *
- * ⛔ Records are deleted only if they are gone for all offered moments, or for the sake of an object that is higher in this
- * order: minutes, then days and long pieces, then the segment's object. So two sweeps can't each rely on what the other
- * deletes. A shared object also goes for the sake of its own copy with fewer pieces (`tail_erasure.ts`).
- * A list that lacks the newest objects only makes a sweep delete less.
+ * ⛔ Records are deleted only if they are obsolete for all retained restore points, or are duplicated in a higher-level
+ * object. The levels are minutes, then days and large chunks, then the segment object. Two concurrent sweeps therefore
+ * cannot each rely on an object that the other deletes. A shared object is also replaced by its own reduced copy
+ * (`tail_erasure.ts`). A listing that omits the newest objects only makes a sweep delete less.
  *
  * @module
  */
@@ -29,7 +29,7 @@ import {
 } from "../../metadata/mod.ts";
 import type { FolderContext, LogEnd } from "./backup_calls.ts";
 import type { Claims } from "./claims.ts";
-import { type Piece, readSegmentIndex, readTailIndex } from "./data_object.ts";
+import { type Chunk, readSegmentIndex, readTailIndex } from "./data_object.ts";
 import { Deletions } from "./deletions.ts";
 import { FoldedLogs } from "./folded_logs.ts";
 import {
@@ -53,51 +53,51 @@ import { SCAN_LIMIT, ScanStore } from "./scan_store.ts";
 import { reduceTail } from "./tail_erasure.ts";
 import { Upload, type Uploads } from "./uploads.ts";
 
-/** A sweep that has failed, or has missed something, is repeated after this part of its period. */
+/** Delay before a failed or incomplete sweep is retried, as a fraction of the sweep interval. */
 const RETRY_SHARE = 1 / 24;
-/** The rewriting reads for this part of the period. */
+/** Time over which the consolidation spreads its reads, as a fraction of the sweep interval. */
 const REWRITE_SHARE = 1 / 48;
-/** Lengths of segments' objects that a sweep remembers. */
+/** Maximum number of segment object lengths that a sweep caches. */
 const LENGTHS_MAX = 100_000;
 const UNREADABLE_ADVICE =
-  "The object may have deleted messages. Put an intact version back, or delete it in the store: " +
+  "The object may contain deleted messages. Restore an intact version, or delete it from the bucket: " +
   "older restore points may then be incomplete";
 
-/** What sweeps need of their planner. */
+/** Dependencies of {@link Sweeper}, provided by the planner. */
 export interface SweepParts {
   readonly uploads: Uploads;
   readonly claims: Claims;
   readonly signal: AbortSignal;
-  /** The first sweep doesn't ask when the last one was. */
+  /** Whether the first sweep runs regardless of when the previous one ran. */
   readonly sweepsAtOnce: boolean;
-  /** The bucket's time. */
+  /** Returns the bucket's time. */
   readonly nowMs: () => Promise<number>;
-  /** How far the moments have a segment. */
+  /** Returns the end of a segment's data that restore points cover. */
   readonly coveredOf: (partition: string, segment: SegmentInfo) => LogEnd;
-  /** Whether a verification has found the object damaged. */
-  readonly isDamaged: (name: string) => boolean;
-  /** Requests a new restore point, so that those of an idle cluster expire, too. */
+  /** Whether a verification has found the object corrupt. */
+  readonly isCorrupt: (name: string) => boolean;
+  /** Requests a new restore point, so that the old ones of an idle cluster can also expire. */
   readonly renew: () => void;
 }
 
-/** The ranges of positions that larger pieces have, by partition: only of this segment, which was open. */
+/** Position ranges of each partition's open segment that are covered by `days` objects or large chunks. */
 type Larger = Map<string, { segment: number; ranges: [from: number, to: number][] }>;
 
-/** One per planner. */
+/** Schedules and runs the sweeps of one planner. */
 export class Sweeper {
-  /** Why the last sweep failed. */
+  /** The error of the last sweep, or `null` if it succeeded. */
   error: string | null = null;
   readonly #context: FolderContext;
   readonly #parts: SweepParts;
   readonly #job: BackgroundJob;
   readonly #scan: ScanStore;
-  /** Add to it only within {@link #runConcurrently}, which sends the last batch. */
+  /** Pending deletes. Add to them only inside {@link #runConcurrently}, which flushes the last batch. */
   readonly #deletions: Deletions;
-  /** When the next sweep and the next {@link maybeFreeSpace} are due, by the node's clock. */
+  /** Local times at which the next sweep and the next {@link maybeFreeSpace} are due. */
   #dueMs = -Infinity;
   #freeingDueMs = -Infinity;
   #hasSwept = false;
-  /** Of the objects of segments of generation 0, by their names; −1: there is none that can be read. */
+  /** Cached lengths of generation 0 segment objects, by name. −1 if the object is unreadable. */
   readonly #lengths: Map<string, Promise<number>> = new Map();
 
   constructor(context: FolderContext, parts: SweepParts) {
@@ -107,25 +107,25 @@ export class Sweeper {
     this.#deletions = new Deletions(context.store, () => this.#mustGoOn());
     this.#job = context.jobs.register({
       name: "bucket-sweep",
-      impact: "expired and deleted data stays in the bucket",
-      advice: 'It tries again by itself. See "When the backup fails" in OPERATIONS.md',
-      // Two failures in a row count.
+      impact: "expired and deleted data remains in the bucket",
+      advice: 'It is retried automatically. See "When the backup fails" in OPERATIONS.md',
+      // Report after two consecutive failures.
       graceMs: RETRY_SHARE * context.sweepEveryMs / 2,
       stalledAfterMs: Math.max(context.sweepEveryMs, context.cycleMsMax),
     });
     parts.signal.addEventListener("abort", () => this.#job.stop());
   }
 
-  /** Begins a sweep if one is due. Call it after a good round. */
+  /** Starts a sweep if one is due. Call it after a successful backup cycle. */
   async maybeSweep(): Promise<void> {
     const { clock, sweepEveryMs } = this.#context;
     if (this.#job.isRunning || clock.nowMs() < this.#dueMs) return;
-    let pauseMs = RETRY_SHARE * sweepEveryMs;
-    await this.#run(async () => pauseMs = await this.#sweepIfDue() ?? pauseMs);
-    this.#dueMs = clock.nowMs() + pauseMs;
+    let delayMs = RETRY_SHARE * sweepEveryMs;
+    await this.#run(async () => delayMs = await this.#sweepIfDue() ?? delayMs);
+    this.#dueMs = clock.nowMs() + delayMs;
   }
 
-  /** Deletes what has expired, whenever the last sweep was, and writes nothing. Call it when cycles keep failing. */
+  /** Deletes expired objects without writing, regardless of the sweep schedule. Call it when cycles keep failing. */
   async maybeFreeSpace(): Promise<void> {
     const { clock, sweepEveryMs } = this.#context;
     if (this.#job.isRunning || clock.nowMs() < this.#freeingDueMs) return;
@@ -143,7 +143,7 @@ export class Sweeper {
     this.#lengths.clear();
   }
 
-  /** Returns the time until the next one; `null`: it should be repeated. The bucket knows the last one: planners change. */
+  /** Sweeps if the bucket's marker shows that a sweep is due. Returns the delay until the next, or `null` to retry. */
   async #sweepIfDue(): Promise<number | null> {
     const { folder, store, sweepEveryMs } = this.#context;
     const nowMs = await this.#parts.nowMs();
@@ -151,14 +151,14 @@ export class Sweeper {
     const sinceMs = nowMs - timeInName(marks.at(-1)?.name ?? "");
     const isForced = this.#parts.sweepsAtOnce && !this.#hasSwept;
     if (!isForced && sinceMs >= 0 && sinceMs < sweepEveryMs) return sweepEveryMs - sinceMs;
-    // If the bucket allows no deletions, the sweep doesn't list the moments of years.
+    // Check this first, to avoid listing years of restore points in a bucket that denies deletes.
     const mayDelete = await this.#mayDelete();
     const oldest = mayDelete ? await this.#deleteExpired(nowMs) : null;
     const isRewritten = await this.#rewrite(nowMs);
     this.#hasSwept ||= isRewritten;
     this.#parts.renew();
     if (mayDelete) await this.#deleteTails(oldest);
-    // Last, because it needs room in the bucket.
+    // Do this last, because it needs free space in the bucket.
     const isReduced = oldest === null || await this.#reduceTails(oldest);
     if (!isRewritten || !isReduced) return null;
     const mark = sweepObjectName(folder, nowMs);
@@ -167,10 +167,10 @@ export class Sweeper {
     return sweepEveryMs;
   }
 
-  /** False if the bucket allows no deletions: the guard reports that. @throws if the folder isn't this cluster's. */
+  /** Whether the bucket allows deletes. The guard warns if not. @throws if the folder belongs to another cluster. */
   async #mayDelete(): Promise<boolean> {
     const { folder, store } = this.#context;
-    // ⛔ Rule 12. What has expired for this cluster may be the only copy of another cluster's segment.
+    // ⛔ Rule 12. An object that has expired for this cluster may be the only copy of another cluster's segment.
     await this.#parts.claims.mustOwnFolder();
     return await store.delete(sweepObjectName(folder, 0)).then(() => true, (error) => {
       if (isObjectStoreError(error, "denied")) return false;
@@ -178,7 +178,7 @@ export class Sweeper {
     });
   }
 
-  /** Deletes all that has expired, except tail objects. Returns what {@link #expireRestorePoints} does. */
+  /** Deletes all expired objects except tail objects. Returns the result of {@link #expireRestorePoints}. */
   async #deleteExpired(nowMs: number): Promise<FoldedLogs | null> {
     const { oldestName } = this.#parts.claims;
     const oldest = await this.#expireRestorePoints(nowMs);
@@ -191,7 +191,7 @@ export class Sweeper {
     return oldest;
   }
 
-  /** Uploads what no larger piece has of the open segments. That also replaces tail objects that have vanished. */
+  /** Uploads the ranges of open segments that no consolidated chunk covers. This also replaces lost tail objects. */
   async #rewrite(timeMs: number): Promise<boolean> {
     const { clock, metadata, sweepEveryMs } = this.#context;
     const larger = await this.#listLarger(), uploads: Upload[] = [];
@@ -213,15 +213,15 @@ export class Sweeper {
   }
 
   /**
-   * Whether the partition is busy, and has sealed a segment since the last sweep. Then the segment's object will probably
-   * replace its pieces before the next one, and a rewrite would upload gigabytes in vain. If not, that sweep rewrites them.
+   * Whether the partition is busy and has sealed a segment since the last sweep. A segment object will then probably
+   * replace its chunks soon, so consolidating them would waste gigabytes. Otherwise the next sweep consolidates them.
    */
   #sealsSoon(
     { segments }: PartitionInfo,
     { bytes, timeMs }: { bytes: number; timeMs: number },
   ): boolean {
     const { keepMs, pieceBytes, sweepEveryMs } = this.#context;
-    // The shared objects stay for one more period. None of their pieces may expire meanwhile, or each would need a copy.
+    // Skipping keeps the shared objects for another interval. If a chunk expired meanwhile, each would need a copy.
     if (keepMs < 2 * sweepEveryMs || bytes < pieceBytes) return false;
     return Math.abs(timeMs - (segments.at(-2)?.sealedMs ?? -Infinity)) < sweepEveryMs;
   }
@@ -239,10 +239,10 @@ export class Sweeper {
     };
     for (const kind of ["days", "pieces"]) {
       await this.#forEach(`tail/${kind}/`, async ({ isArchived, name }) => {
-        const parsed = isArchived || this.#parts.isDamaged(name) ? null : parseTailName(name);
-        if (parsed?.kind === "pieces") add(parsed.piece);
+        const parsed = isArchived || this.#parts.isCorrupt(name) ? null : parseTailName(name);
+        if (parsed?.kind === "pieces") add(parsed.chunk);
         else if (parsed !== null) {
-          for (const piece of await this.#piecesOf(name) ?? []) add(piece);
+          for (const chunk of await this.#chunksOf(name) ?? []) add(chunk);
         }
       });
     }
@@ -251,41 +251,41 @@ export class Sweeper {
   }
 
   /**
-   * Deletes the moments that are no longer offered, and their snapshots. Returns the oldest metadata of all others; `null`:
-   * a round that is in progress may have older metadata still.
+   * Deletes expired restore points and their snapshots. Returns the oldest metadata of the retained ones, or `null` if
+   * a cycle in progress could have older metadata.
    */
   async #expireRestorePoints(nowMs: number): Promise<FoldedLogs | null> {
     const { folder, keepMs, cycleMsMax, store } = this.#context;
-    const moments = await listRestorePoints(store, folder);
-    // ⛔ M5. A round that can still write its moment began after this, and so did the last one that used its snapshot.
+    const restorePoints = await listRestorePoints(store, folder);
+    // ⛔ M5. Any cycle that can still write a restore point started after this, as did the last use of its snapshot.
     const limitMs = nowMs - Math.max(keepMs, cycleMsMax) - cycleMsMax;
-    // This one is what `--at` takes for the oldest time that is offered.
-    const first = moments.findLastIndex(({ timeMs }) => timeMs <= limitMs);
+    // Retain the restore point that `--at` selects for the oldest retained time.
+    const first = restorePoints.findLastIndex(({ timeMs }) => timeMs <= limitMs);
     if (first < 0) return null;
-    const whole = moments.findLast(({ isWhole }) => isWhole);
-    const isOffered = (moment: ListedRestorePoint, at: number) => at >= first || moment === whole;
-    const offered = moments.filter(isOffered);
-    // ⛔ Before anything that they name.
-    const expired = moments.filter((moment, at) => !isOffered(moment, at));
+    const whole = restorePoints.findLast(({ isWhole }) => isWhole);
+    const isOffered = (restorePoint: ListedRestorePoint, at: number) => at >= first || restorePoint === whole;
+    const offered = restorePoints.filter(isOffered);
+    // ⛔ Delete restore points before any object that they reference.
+    const expired = restorePoints.filter((restorePoint, at) => !isOffered(restorePoint, at));
     await this.#runConcurrently(expired, ({ name }) => this.#deletions.add(name));
     const snapshotIndex = offered.reduce((min, m) => Math.min(min, m.snapshotIndex), Infinity);
     const kept = snapshotObjectName(folder, snapshotIndex);
     await this.#forEach("meta/", ({ name }) => name < kept ? this.#deletions.add(name) : undefined);
-    // ⛔ M5. By the index, not by the time: two planners may overlap. One that can't be read is not offered.
+    // ⛔ M5. Order by Raft index, not by time, because two planners may overlap. Skip unreadable restore points.
     for (const { name } of offered.toSorted((a, b) => a.indexBefore - b.indexBefore)) {
       const state = await orNull(
-        readRestorePoint(this.#context, name).then((moment) =>
-          readStateBefore(this.#context, { folder, moment })
+        readRestorePoint(this.#context, name).then((restorePoint) =>
+          readStateBefore(this.#context, { folder, restorePoint })
         ),
       );
       if (state !== null) return new FoldedLogs(this.#context, state);
-      // Only this one shows that no round in progress is older.
-      if (name === moments[first]!.name) break;
+      // Do not go past this restore point. Only it proves that no cycle in progress has older metadata.
+      if (name === restorePoints[first]!.name) break;
     }
     return null;
   }
 
-  /** ⛔ Rule 7. What is gone in the oldest metadata stays gone, and what that doesn't know yet isn't gone. */
+  /** ⛔ Rule 7. Deletes only segments that are obsolete in the oldest metadata. Segments newer than it are kept. */
   #deleteSegments(oldest: FoldedLogs): Promise<void> {
     return this.#forEach("segments/", async ({ name }) => {
       const id = parseSegmentObjectName(name);
@@ -293,7 +293,7 @@ export class Sweeper {
     });
   }
 
-  /** ⛔ F3. A manifest that a fold has replaced stays while an offered moment names it. */
+  /** ⛔ F3. A manifest replaced by a fold is kept while a retained restore point references it. */
   #deleteManifests(oldest: MetadataState): Promise<void> {
     return this.#forEach("manifests/", async ({ name }) => {
       const id = parseManifestName(name);
@@ -302,53 +302,53 @@ export class Sweeper {
   }
 
   async #deleteTails(oldest: FoldedLogs | null): Promise<void> {
-    // ⛔ From a new list: a restore finds only what is listed.
+    // ⛔ Use a fresh listing, because a restore finds only listed objects.
     const larger = await this.#listLarger();
-    const isInLarger = (piece: ChunkId) => {
-      const known = larger.get(piece.partition);
-      return known?.segment === piece.segment && gapsIn(known.ranges, piece).length === 0;
+    const isInLarger = (chunk: ChunkId) => {
+      const known = larger.get(chunk.partition);
+      return known?.segment === chunk.segment && gapsIn(known.ranges, chunk).length === 0;
     };
     await this.#forEach("tail/", async ({ name }) => {
       const parsed = parseTailName(name);
-      if (parsed === null || (parsed.kind === "pieces" && this.#isOpen(parsed.piece))) return;
-      const isGone = parsed.kind === "pieces" && await oldest?.isGone(parsed.piece);
-      const pieces = isGone ? [] : await this.#piecesOf(name);
-      if (pieces === null) return;
-      for (const piece of pieces) {
-        if (await oldest?.isGone(piece) || (parsed.kind === "minutes" && isInLarger(piece))) {
+      if (parsed === null || (parsed.kind === "pieces" && this.#isOpen(parsed.chunk))) return;
+      const isGone = parsed.kind === "pieces" && await oldest?.isGone(parsed.chunk);
+      const chunks = isGone ? [] : await this.#chunksOf(name);
+      if (chunks === null) return;
+      for (const chunk of chunks) {
+        if (await oldest?.isGone(chunk) || (parsed.kind === "minutes" && isInLarger(chunk))) {
           continue;
         }
-        if (this.#isOpen(piece)) return;
-        // ⛔ After a recovery that may have lost records, older moments have more of a segment than its object.
-        const sealedLength = oldest && infoOf(oldest.state, { ...piece, generation: 0 })?.length;
-        if (await this.#lengthOf(piece) < Math.min(piece.to, sealedLength ?? Infinity)) return;
+        if (this.#isOpen(chunk)) return;
+        // ⛔ After a recovery with data loss, older restore points may contain more of a segment than its object.
+        const sealedLength = oldest && infoOf(oldest.state, { ...chunk, generation: 0 })?.length;
+        if (await this.#lengthOf(chunk) < Math.min(chunk.to, sealedLength ?? Infinity)) return;
       }
       await this.#deletions.add(name);
     });
   }
 
-  /** Removes the pieces that are gone from the shared objects that are left. Returns whether none remains. */
+  /** Removes obsolete chunks from the remaining shared objects. Returns whether all were removed. */
   async #reduceTails(oldest: FoldedLogs): Promise<boolean> {
     let isDone = true;
     const unreadable: Error[] = [];
-    // One at a time: the store holds a whole copy in memory while it writes it.
+    // Reduce one object at a time, because the store buffers the entire copy in memory.
     let reducing: Promise<unknown> = Promise.resolve();
-    // The sweep fails at its end, so that `check` reports the object. It doesn't keep deleted records in other objects.
+    // Continue past an unreadable object, so that the others are still erased. Fail at the end, so `check` reports it.
     const onError = (error: unknown) => {
       if (error instanceof MalformedError || isObjectStoreError(error, "archived")) {
         unreadable.push(error as Error);
-      } else if (!isObjectStoreError(error, "missing")) throw error; // Another sweep was faster.
+      } else if (!isObjectStoreError(error, "missing")) throw error; // Another sweep may delete it.
     };
     const reduce = async ({ name }: ObjectInfo) => {
-      const pieces = await readTailIndex(this.#context, name).catch(onError) ?? [];
+      const chunks = await readTailIndex(this.#context, name).catch(onError) ?? [];
       const areGone: (boolean | null)[] = [];
-      for (const piece of pieces) areGone.push(await oldest.isGone(piece));
-      const kept = pieces.filter((_, at) => !areGone[at]);
-      if (kept.length === pieces.length || kept.length === 0) return;
-      // ⛔ A copy that keeps a piece which is gone could get the name of another copy: see `reducedTailName`.
+      for (const chunk of chunks) areGone.push(await oldest.isGone(chunk));
+      const kept = chunks.filter((_, at) => !areGone[at]);
+      if (kept.length === chunks.length || kept.length === 0) return;
+      // ⛔ A copy that retains an obsolete chunk could collide with the name of another copy. See `reducedTailName`.
       if (areGone.includes(null)) {
         return onError(
-          new MalformedError(`${name} has pieces of a range whose manifest can't be read`),
+          new MalformedError(`${name} has chunks of a range whose manifest is unreadable`),
         );
       }
       const reduction = reducing.then(async () => {
@@ -365,9 +365,9 @@ export class Sweeper {
     throw new ObjectStoreError("invalid", `${unreadable[0]!.message}${others}`, { advice });
   }
 
-  /** ⛔ M6. Only the object of generation 0 has the records of a piece. */
-  #lengthOf(piece: Piece): Promise<number> {
-    const name = segmentObjectName(this.#context.folder, { ...piece, generation: 0 });
+  /** Returns the length of the chunk's segment object. ⛔ M6. Only generation 0 contains the chunk's records. */
+  #lengthOf(chunk: Chunk): Promise<number> {
+    const name = segmentObjectName(this.#context.folder, { ...chunk, generation: 0 });
     if (this.#lengths.size >= LENGTHS_MAX) this.#lengths.clear();
     const length = this.#lengths.get(name) ??
       orNull(readSegmentIndex(this.#context, { name, sha256: null })).then((index) =>
@@ -377,11 +377,11 @@ export class Sweeper {
     return length;
   }
 
-  async #piecesOf(name: string): Promise<(Piece & ChunkId)[] | null> {
-    const pieces = await orNull(readTailIndex(this.#context, name));
-    return pieces &&
-      pieces.map((piece) =>
-        Object.assign(piece, { from: piece.position, to: piece.position + piece.count })
+  async #chunksOf(name: string): Promise<(Chunk & ChunkId)[] | null> {
+    const chunks = await orNull(readTailIndex(this.#context, name));
+    return chunks &&
+      chunks.map((chunk) =>
+        Object.assign(chunk, { from: chunk.position, to: chunk.position + chunk.count })
       );
   }
 
@@ -390,18 +390,18 @@ export class Sweeper {
     return info !== undefined && openSegmentOf(info).number === segment;
   }
 
-  /** ⛔ Rule 8. Only in the cluster's own folder. */
+  /** Visits the objects under a prefix. ⛔ Rule 8. It lists only the cluster's own folder. */
   #forEach(prefix: string, visit: (object: ObjectInfo) => Promise<void> | void): Promise<void> {
     const { folder, store } = this.#context;
     return this.#runConcurrently(listObjects(store, `${folder}/${prefix}`), visit);
   }
 
-  /** Ends at the first failure, when all requests have ended. ⛔ It sends all deletions, since later steps rely on them. */
+  /** Visits items concurrently until the first failure. ⛔ It flushes all deletes, because later steps rely on them. */
   async #runConcurrently<T>(
     items: Iterable<T> | AsyncIterable<T>,
     visit: (item: T) => Promise<void> | void,
   ): Promise<void> {
-    // Also after a failure: an object that always fails must not keep those before it.
+    // Flush after a failure too, so that a persistently failing object does not block the deletes before it.
     await forEachConcurrently(items, async (item) => {
       await this.#mustGoOn();
       await visit(item);
@@ -410,12 +410,12 @@ export class Sweeper {
 
   async #mustGoOn(): Promise<void> {
     this.#parts.signal.throwIfAborted();
-    // A cycle may find a conflict during the sweep.
+    // A backup cycle may detect a conflict during the sweep.
     await this.#parts.claims.mustHaveNoConflict();
   }
 }
 
-/** The parts of `wanted` that none of the ranges has. These are in the order of their beginnings. */
+/** Returns the parts of `wanted` that no range covers. `ranges` must be sorted by start. */
 export function gapsIn(
   ranges: readonly (readonly [number, number])[],
   wanted: { from: number; to: number },
@@ -430,14 +430,14 @@ export function gapsIn(
   return from < wanted.to ? [...gaps, [from, wanted.to]] : gaps;
 }
 
-/** The segment, if it has this log. */
+/** Returns the segment's metadata if its generation matches `id`. */
 export function infoOf(state: MetadataState, id: SegmentId): SegmentInfo | undefined {
   const partition = state.partitions.get(id.partition);
   const segment = partition && segmentOf(partition, id.segment);
   return segment?.generation === id.generation ? segment : undefined;
 }
 
-/** `null` for an object that is missing, archived or damaged. */
+/** Resolves to `null` if the object is missing, archived or corrupt. */
 function orNull<T>(read: Promise<T>): Promise<T | null> {
   return read.catch((error) => {
     const isGone = isObjectStoreError(error, "missing") || isObjectStoreError(error, "archived");

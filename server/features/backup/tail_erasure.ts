@@ -1,9 +1,9 @@
 /**
- * Removes deleted records from a tail object that partitions share. Otherwise the object would keep them for as long as any
- * other partition needs its own pieces: a quiet partition does so for years.
+ * Removes deleted records from a shared tail object. Otherwise they would remain for as long as any other partition
+ * needs its chunks in the object, which can be years for an idle partition.
  *
- * The remaining pieces are copied to a new object of the same kind, and then the original is deleted. The copy is made
- * from the original, since the nodes may no longer have records that an older restore point needs.
+ * The remaining chunks are copied to a new object of the same kind, and the original is then deleted. The copy is read
+ * from the original, because the nodes may no longer have the records that an older restore point needs.
  *
  * @module
  */
@@ -12,40 +12,40 @@ import { concatBytes, listObjects, MalformedError, type ObjectStore } from "../.
 import {
   DataObjectWriter,
   type ObjectSource,
-  type Piece,
+  type Chunk,
   readBlocks,
   readTailIndex,
 } from "./data_object.ts";
 import { reducedTailName } from "./names.ts";
 
-/** Maximum size of one read, in bytes, unless a single piece is larger. It bounds the memory of a copy. */
+/** Maximum size of one read, in bytes, unless a single chunk is larger. It bounds the memory used by a copy. */
 const READ_BYTES_MAX = 2 * 1024 * 1024;
 
-/** What the copy is made with. */
+/** Dependencies of {@link reduceTail}. */
 export interface TailErasureParts extends ObjectSource {
   readonly store: Pick<ObjectStore, "delete" | "get" | "list" | "put">;
 }
 
 /**
- * Replaces a shared tail object by one that has only some of its pieces.
+ * Replaces a shared tail object with a copy that contains only some of its chunks.
  *
- * @param kept ⛔ All pieces that are not gone in the oldest restore point, in the object's order. At least one.
- * @returns false if the bucket doesn't list the copy yet. The original stays then.
- * @throws {ObjectStoreError | MalformedError} The original stays.
+ * @param kept ⛔ All chunks that are not obsolete in the oldest restore point, in object order. Must not be empty.
+ * @returns false if the bucket does not list the copy yet, in which case the original is kept.
+ * @throws {ObjectStoreError | MalformedError} The original is kept.
  */
 export async function reduceTail(
   parts: TailErasureParts,
-  { kept, name }: { name: string; kept: readonly Piece[] },
+  { kept, name }: { name: string; kept: readonly Chunk[] },
 ): Promise<boolean> {
   const { store } = parts, copy = reducedTailName(name, kept.length);
   await store.put(copy, bodyOf(parts, { kept, name }));
-  // ⛔ The copy will be the only one, so it is read back first.
+  // ⛔ Verify the copy by reading it back, because it is about to become the only one.
   const copied = await readTailIndex(parts, copy);
   const isSame = copied.length === kept.length &&
     copied.every(({ checksum }, index) => checksum === kept[index]!.checksum);
   if (!isSame) throw new MalformedError(`The object ${copy} differs from what was written.`);
   for (const run of runsOf(copied)) await readBlocks(parts, copy, run);
-  // ⛔ A restore finds only what is listed.
+  // ⛔ A restore finds only listed objects.
   const listed = await Array.fromAsync(listObjects(store, copy));
   if (!listed.some((object) => object.name === copy)) return false;
   await store.delete(name);
@@ -54,7 +54,7 @@ export async function reduceTail(
 
 async function* bodyOf(
   source: ObjectSource,
-  { kept, name }: { name: string; kept: readonly Piece[] },
+  { kept, name }: { name: string; kept: readonly Chunk[] },
 ): AsyncGenerator<Uint8Array> {
   const writer = new DataObjectWriter(null, source.crc32c, Infinity);
   yield writer.start;
@@ -64,21 +64,21 @@ async function* bodyOf(
       writer.add(records);
       writer.endChunk(run[index]!);
     }
-    // Each yield is a message to the bucket's thread, and a run can have thousands of pieces.
+    // Concatenate, because each yield is a message to the bucket worker and a run can have thousands of chunks.
     yield concatBytes(blocks.map(({ bytes }) => bytes));
   }
   yield writer.end();
 }
 
-/** Divides pieces into reads. A read includes the bytes between its pieces. */
-function* runsOf(pieces: readonly Piece[]): Generator<Piece[]> {
-  let run: Piece[] = [];
-  for (const piece of pieces) {
-    if (run.length > 0 && piece.at + piece.lengthBytes - run[0]!.at > READ_BYTES_MAX) {
+/** Groups chunks into reads. A read includes the bytes between its chunks. */
+function* runsOf(chunks: readonly Chunk[]): Generator<Chunk[]> {
+  let run: Chunk[] = [];
+  for (const chunk of chunks) {
+    if (run.length > 0 && chunk.at + chunk.lengthBytes - run[0]!.at > READ_BYTES_MAX) {
       yield run;
       run = [];
     }
-    run.push(piece);
+    run.push(chunk);
   }
   yield run;
 }

@@ -7,7 +7,7 @@ import { reduceTail } from "./tail_erasure.ts";
 
 const NAME = "id/tail/days/2026-12-22/100107000-n2-6f3a91c0-482";
 
-/** A bucket with one shared object. Each partition has one record in it: its own name. */
+/** A bucket with one shared object. It has one record per partition, which contains the partition's name. */
 async function bucketWith(partitions: readonly string[], { repeats = 1 } = {}) {
   const bucket = new SimBucket(), parts = { store: bucket.store(), crc32c };
   const writer = new DataObjectWriter(null, crc32c), body = new ByteWriter().raw(writer.start);
@@ -20,16 +20,16 @@ async function bucketWith(partitions: readonly string[], { repeats = 1 } = {}) {
     body.raw(bytes);
   }
   await parts.store.put(NAME, body.raw(writer.end()).view);
-  return { bucket, parts, pieces: await readTailIndex(parts, NAME) };
+  return { bucket, parts, chunks: await readTailIndex(parts, NAME) };
 }
 
-Deno.test("reduceTail() keeps the given pieces with their places, and nothing else", async () => {
-  const { bucket, parts, pieces } = await bucketWith(["first", "secret", "last"]);
-  const kept = [pieces[0]!, pieces[2]!], records = await readBlocks(parts, NAME, kept);
+Deno.test("reduceTail() keeps only the given chunks, with their positions", async () => {
+  const { bucket, parts, chunks } = await bucketWith(["first", "secret", "last"]);
+  const kept = [chunks[0]!, chunks[2]!], records = await readBlocks(parts, NAME, kept);
   assert.ok(await reduceTail(parts, { name: NAME, kept }));
   const copy = `${NAME}-r2`, copied = await readTailIndex(parts, copy);
   assert.deepEqual(bucket.names(), [copy]);
-  assert.deepEqual(copied, kept.map((piece, index) => ({ ...piece, at: copied[index]!.at })));
+  assert.deepEqual(copied, kept.map((chunk, index) => ({ ...chunk, at: copied[index]!.at })));
   assert.deepEqual(await readBlocks(parts, copy, copied), records);
   assert.ok(!new TextDecoder().decode(bucket.objects.get(copy)!.bytes).includes("secret"));
   assert.ok(await reduceTail(parts, { name: copy, kept: copied.slice(1) }));
@@ -37,22 +37,22 @@ Deno.test("reduceTail() keeps the given pieces with their places, and nothing el
 });
 
 Deno.test("reduceTail() keeps the original until the bucket lists the copy", async () => {
-  const { bucket, parts, pieces } = await bucketWith(["kept", "secret"]);
+  const { bucket, parts, chunks } = await bucketWith(["kept", "secret"]);
   bucket.listLagMs = 1000;
-  assert.equal(await reduceTail(parts, { name: NAME, kept: pieces.slice(0, 1) }), false);
+  assert.equal(await reduceTail(parts, { name: NAME, kept: chunks.slice(0, 1) }), false);
   assert.ok(bucket.objects.has(NAME));
 });
 
-Deno.test("reduceTail() keeps the original if the copy is damaged", async () => {
-  const { bucket, parts, pieces } = await bucketWith(["kept", "secret"]);
-  bucket.onChange = ({ name }) => void (bucket.objects.get(name)!.bytes[pieces[0]!.at + 5]! ^= 1);
-  await assert.rejects(reduceTail(parts, { name: NAME, kept: pieces.slice(0, 1) }), MalformedError);
+Deno.test("reduceTail() keeps the original if the copy is corrupt", async () => {
+  const { bucket, parts, chunks } = await bucketWith(["kept", "secret"]);
+  bucket.onChange = ({ name }) => void (bucket.objects.get(name)!.bytes[chunks[0]!.at + 5]! ^= 1);
+  await assert.rejects(reduceTail(parts, { name: NAME, kept: chunks.slice(0, 1) }), MalformedError);
   assert.ok(bucket.objects.has(NAME));
 });
 
-Deno.test("reduceTail() reads a large object in small parts", async () => {
-  const { bucket, parts, pieces } = await bucketWith([..."abcdefgh"], { repeats: 700_000 });
-  const kept = pieces.filter(({ partition }) => partition !== "d"), lengths: number[] = [];
+Deno.test("reduceTail() reads a large object in small requests", async () => {
+  const { bucket, parts, chunks } = await bucketWith([..."abcdefgh"], { repeats: 700_000 });
+  const kept = chunks.filter(({ partition }) => partition !== "d"), lengths: number[] = [];
   const get: typeof parts.store.get = async (name, range) => {
     const result = await parts.store.get(name, range);
     lengths.push(result.bytes.length);
@@ -64,9 +64,9 @@ Deno.test("reduceTail() reads a large object in small parts", async () => {
   assert.equal(copied.map(({ partition }) => partition).join(""), "abcefgh");
 });
 
-Deno.test("reduceTail() writes no copy of a damaged original", async () => {
-  const { bucket, parts, pieces } = await bucketWith(["kept", "secret"]);
-  bucket.objects.get(NAME)!.bytes[pieces[0]!.at + 5]! ^= 1;
-  await assert.rejects(reduceTail(parts, { name: NAME, kept: pieces.slice(0, 1) }), MalformedError);
+Deno.test("reduceTail() writes no copy of a corrupt original", async () => {
+  const { bucket, parts, chunks } = await bucketWith(["kept", "secret"]);
+  bucket.objects.get(NAME)!.bytes[chunks[0]!.at + 5]! ^= 1;
+  await assert.rejects(reduceTail(parts, { name: NAME, kept: chunks.slice(0, 1) }), MalformedError);
   assert.deepEqual(bucket.names(), [NAME]);
 });

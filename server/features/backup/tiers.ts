@@ -1,7 +1,7 @@
 /**
- * Moves the last copy of a segment: each leader releases what the local retention of its partitions no longer keeps on the
- * disks, and after a restore the Raft leader's node has the bucket copy the old cluster's objects to this one's folder.
- * The way back to the disks is a repair. The passes of `folding.ts` run here, too.
+ * The background jobs of tiered storage. Each partition leader offloads the segments that exceed local retention, and
+ * runs the passes of `folding.ts`. After a restore, the Raft leader copies the old cluster's objects to the new folder.
+ * Rehydration is part of repair (`cluster/repair`).
  *
  * @module
  */
@@ -41,27 +41,27 @@ import { manifestObjectOf, readRange } from "./manifest.ts";
 import { segmentIdOf, segmentObjectName } from "./names.ts";
 import { checkedIndexOf, type CheckSource, isUnusable, mustBeReadable } from "./object_check.ts";
 
-/** Segments that are released, or copied, at the same time. */
+/** Maximum number of segments that a job processes concurrently. */
 const RUNNING_MAX = 4;
-/** After so many failures in a row a segment is tried at every 2^n-th check, and no rarer. A try may read it whole. */
+/** Maximum number of times a failing segment's backoff doubles. Each attempt may read the entire segment. */
 const BACKOFF_FAILURES_MAX = 8;
-/** ⛔ A look at an object that is older than this releases nothing, milliseconds: the process may have stood still. */
+/** ⛔ Maximum age of the object check before an offload, in milliseconds. It guards against process pauses. */
 const CHECK_AGE_MS_MAX = 30_000;
 
-/** The object is missing or can't be read: the backup is to upload it again. */
+/** The command that marks a segment as not uploaded, so that the backup replaces its missing or unreadable object. */
 const MISSING = { kind: "storeSegments", folder: null } as const;
 
-/** What the tiers are made from. */
+/** Dependencies of {@link Tiers}. */
 export interface TiersParts extends CheckSource, FoldingParts {
   store: Pick<ObjectStore, "copy" | "get" | "head" | "put">;
   clusterId: string;
   metadata: Pick<Metadata, "propose" | "refresh" | "state">;
   segments: Pick<Segments, "led">;
-  /** That of a node's replica. */
+  /** Returns the digest of a node's replica. */
   digest: (node: number, target: SegmentTarget) => Promise<Digest>;
   isLive: (node: number) => boolean;
   isRaftLeader: () => boolean;
-  /** Why not all nodes may be able to read what this one finds in the bucket; `null`: they are. */
+  /** Returns `null` if all nodes are confirmed to share this node's bucket, otherwise the reason. */
   sharingProblem: () => string | null;
   jobs: BackgroundJobs;
   clock: SegmentClock;
@@ -70,22 +70,22 @@ export interface TiersParts extends CheckSource, FoldingParts {
   everyMs: number;
 }
 
-/** A regular pass over segments. */
+/** A periodic job that finds due segments and processes them. */
 interface Pass {
   readonly job: BackgroundJob;
   readonly find: () => Promise<Due[]>;
   readonly work: (due: Due, job: BackgroundJob) => Promise<void>;
 }
 
-/** One per node that has a bucket. */
+/** Owns and runs the tiered storage jobs. Exists only on nodes with a bucket. */
 export class Tiers {
   readonly #parts: TiersParts;
   readonly #passes: readonly Pass[];
-  /** The folder that has all objects. Only a restore and a move leave objects elsewhere, and both change the folder. */
+  /** The folder known to contain all objects. Only a restore or a move invalidates that, and both change the folder. */
   #completeFolder: string | null = null;
   /**
-   * By the name of a manifest whose range is being copied: the number of the first segment that isn't. No entry: the copy of
-   * the manifest wasn't tried yet.
+   * Progress of each range being copied, by manifest name: the number of the first uncopied segment. There is no entry
+   * until the manifest copy has been attempted.
    */
   readonly #copiedBefore: Map<string, number> = new Map();
   #isStopped = false;
@@ -95,17 +95,17 @@ export class Tiers {
     const folding = new Folding(parts);
     this.#passes = [{
       name: "offload",
-      impact: "segments stay on the disks",
+      impact: "segments are not offloaded, and remain on local disks",
       find: () => this.#findExpired(),
-      work: (due: Due) => this.#release(due),
+      work: (due: Due) => this.#offload(due),
     }, {
       name: "restored-object-copy",
-      impact: "objects stay in the folder that the cluster was restored from",
+      impact: "objects remain in the folder from which the cluster was restored",
       find: () => this.#findInOtherFolders(),
       work: (due: Due, job: BackgroundJob) => this.#copy(due, job),
     }, {
       name: "fold",
-      impact: "offloaded segments stay in metadata, which grows",
+      impact: "offloaded segments are not folded into manifests, so metadata keeps growing",
       find: () => folding.findFoldable(this.#folder),
       work: async (due: Due) => {
         this.#mustOwnSharedFolder();
@@ -113,19 +113,19 @@ export class Tiers {
       },
     }, {
       name: "unfold",
-      impact: "folded segments don't return to the disks, and their topics aren't compacted",
+      impact: "folded segments are not rehydrated, and their topics are not compacted",
       severity: "error" as const,
       find: () => folding.findNeeded(),
       work: (due: Due) => folding.unfold(due),
     }, {
       name: "folded-retention",
-      impact: "expired and trimmed segments stay in the bucket",
+      impact: "expired and deleted segments remain in the bucket",
       severity: "error" as const,
       find: () => folding.findExpired(),
       work: (due: Due) => folding.trim(due),
     }].map(({ find, impact, name, severity = "note" as const, work }) => {
-      const advice = 'It tries again by itself. See "Old data" in OPERATIONS.md';
-      // Two failures in a row count. A single one is usual when nodes come and go.
+      const advice = 'It is retried automatically. See "Old data" in OPERATIONS.md';
+      // Report after two consecutive failures. A single failure is normal when nodes restart.
       const graceMs = parts.everyMs / 2;
       const job = parts.jobs.register({ name, impact, advice, severity, graceMs });
       return { job, find, work };
@@ -145,7 +145,7 @@ export class Tiers {
     const backoff = { stepMs: this.#parts.everyMs, doublingsMax: BACKOFF_FAILURES_MAX };
     const found = new Map((await find()).map((due) => [subjectOf(due), due]));
     job.retain((subject) => found.has(subject));
-    // Then all other segments would fail, too, and none is to blame.
+    // If the bucket is unavailable, stop the pass and do not penalize individual segments.
     const isBucketDown = (subject: string) =>
       isObjectStoreError(job.failureOf(subject)?.error, "unavailable");
     let isDown = false;
@@ -157,7 +157,7 @@ export class Tiers {
     }, { concurrency: RUNNING_MAX });
   }
 
-  /** The stored segments of the partitions led here that the disks need not keep. */
+  /** Returns the uploaded segments that exceed local retention, in the partitions that this node leads. */
   async #findExpired(): Promise<Due[]> {
     const { clock, metadata, segments } = this.#parts;
     const topics = metadata.state.topics.values().filter((topic) =>
@@ -179,12 +179,12 @@ export class Tiers {
   }
 
   /**
-   * ⛔ Releases a segment only after a fresh look at its object. That it is `stored` may be months old:
+   * Offloads a segment. ⛔ It verifies the object first, because `stored` may be months old. For example:
    * 1. The segment is uploaded in March.
-   * 2. In April somebody sets "expire after 30 days" for the bucket.
-   * 3. In June the local retention ends, and the last replicas would go.
+   * 2. In April, an operator adds a lifecycle rule that expires objects after 30 days.
+   * 3. In June, local retention expires, and the last replicas would be deleted.
    */
-  async #release(due: Due): Promise<void> {
+  async #offload(due: Due): Promise<void> {
     const { clock, logger, metadata } = this.#parts, folder = this.#folder;
     const { partition, segment } = due;
     const target = targetOf(partition.name, segment);
@@ -197,26 +197,26 @@ export class Tiers {
       throw error;
     });
     await this.#mustEqualReplicas(due, digest);
-    // Those reads may have taken long.
+    // Check again, because the replica reads may have been slow.
     const lastCheckMs = clock.nowMs();
     await mustBeReadable(this.#parts, name);
     if (clock.nowMs() - lastCheckMs > CHECK_AGE_MS_MAX) {
-      throw new ReportedError("the bucket is slow");
+      throw new ReportedError("the bucket responded too slowly");
     }
     await this.#propose({ kind: "offloadSegments", folder }, due);
-    logger.log("debug", "a segment has left the disks", { ...target });
+    logger.log("debug", "offloaded a segment", { ...target });
   }
 
-  /** Call it before an object becomes the only copy of something. */
+  /** Throws unless all nodes share the bucket and own its folder. Call it before an object becomes the only copy. */
   #mustOwnSharedFolder(): void {
     const { metadata, sharingProblem } = this.#parts;
-    // ⛔ Rule 12. The other cluster's sweep goes on until its next cycle finds the folder closed.
+    // ⛔ Rule 12. The other cluster's sweep continues until its next cycle finds the folder closed.
     if (metadata.state.backup.conflict !== null) throw new ReportedError("the backup has stopped");
     const problem = sharingProblem();
     if (problem !== null) throw new ReportedError(problem);
   }
 
-  /** ⛔ With two replicas, if two are there: one of them may be the uploader's, which is equal in any case. */
+  /** ⛔ Compares the object with two replicas if possible, because one may be the uploader's, which always matches. */
   async #mustEqualReplicas({ partition, segment }: Due, digest: Digest): Promise<void> {
     const { digest: digestAt, isLive } = this.#parts;
     const live = segment.replicas.filter(isLive), needed = Math.max(1, Math.min(2, live.length));
@@ -230,7 +230,7 @@ export class Tiers {
       if (++equal === needed) return;
     }
     if (!isOffloaded(segment)) {
-      throw new ReportedError("too few replicas can be compared with the bucket");
+      throw new ReportedError("too few replicas are available to verify the object in the bucket");
     }
   }
 
@@ -238,11 +238,11 @@ export class Tiers {
     return backupFolderOf(this.#parts.metadata.state, this.#parts.clusterId);
   }
 
-  /** The segments whose objects are in an earlier folder: after a restore, or after the backup has moved. */
+  /** Returns the segments whose objects are in a previous folder, after a restore or a move of the backup. */
   async #findInOtherFolders(): Promise<Due[]> {
     const { clock, isRaftLeader, metadata } = this.#parts;
     if (this.#completeFolder === this.#folder || !isRaftLeader()) return [];
-    // A new Raft leader may have applied little.
+    // A new Raft leader may not have applied the whole log yet.
     const isFresh = await metadata.refresh().then(() => true, () => false);
     if (!isFresh) return [];
     const own = this.#folder;
@@ -256,16 +256,16 @@ export class Tiers {
       this.#completeFolder = own;
       this.#copiedBefore.clear();
     }
-    // All manifests first. The segments take days, and an old cluster that still runs deletes the manifests that it replaces.
+    // Copy the manifests first. Segments take days, and a running old cluster deletes the manifests that it replaces.
     const untried = found.filter(({ partition, segment: range }) =>
       isFolded(range) && !this.#copiedBefore.has(manifestObjectOf({ partition, range }, own).name)
     );
     if (untried.length > 0) return untried;
-    // Those without replicas first: the old cluster may still run, and delete them.
+    // Copy offloaded segments first, because the old cluster may still be running and delete them.
     return found.sort((a, b) => a.segment.replicas.length - b.segment.replicas.length);
   }
 
-  /** ⛔ After this the old folder may be deleted. So the copy is checked as before a release. */
+  /** Copies an object to the current folder. ⛔ The copy is verified, because the old folder may then be deleted. */
   async #copy(due: Due, job: BackgroundJob): Promise<void> {
     const { isRaftLeader, metadata } = this.#parts, own = this.#folder;
     const { partition, segment } = due, { stored: folder } = segment;
@@ -281,7 +281,7 @@ export class Tiers {
     await this.#propose({ kind: "storeSegments", folder: own }, due);
   }
 
-  /** ⛔ F6. The range moves only when its manifest and all its segments are in the new folder. */
+  /** ⛔ F6. Metadata switches to the new folder only after the manifest and all its segments have been copied. */
   async #copyRange(
     { own, ...folded }: { partition: PartitionInfo; range: FoldedRange; own: string },
     job: BackgroundJob,
@@ -298,7 +298,7 @@ export class Tiers {
     for (const segment of (await readRange(this.#parts, folded, own)).all()) {
       if (this.#isStopped || !isRaftLeader()) return;
       if (segment.number < (this.#copiedBefore.get(name) ?? 0) || isGone(segment.number)) continue;
-      // One lost object doesn't keep the others in a folder that may be deleted.
+      // Continue after a lost object, so that the others still leave a folder that may be deleted.
       await this.#copySegment({ partition, segment }, own).catch((error) => {
         if (!isUnusable(error)) throw error;
         failures.push(error);
@@ -307,7 +307,7 @@ export class Tiers {
       job.progressed();
     }
     if (failures.length > 0) throw failures[0];
-    // Retention may have trimmed the first segments meanwhile.
+    // Identify the range by its last segment, because retention may have deleted the first ones.
     const segment = { ...range, number: range.manifest.lastNumber };
     await this.#propose({ kind: "storeSegments", folder: own }, { partition, segment });
     this.#copiedBefore.delete(name);
@@ -322,7 +322,7 @@ export class Tiers {
 
   async #copyObject(from: string, to: string): Promise<void> {
     await this.#parts.store.copy(from, to).catch((error) => {
-      // An earlier attempt may have copied it.
+      // An earlier attempt may already have copied the object.
       if (!isUnusable(error)) throw error;
     });
   }
@@ -340,7 +340,7 @@ function subjectOf({ partition, segment }: Due): string {
   return segmentSubject({ partition: partition.name, segment: segment.number });
 }
 
-/** A replaced object needs an operator: another cluster may have written it. */
+/** Whether to upload the object again. A replaced object needs an operator, as another cluster may have written it. */
 function needsUpload(error: unknown): boolean {
   return isUnusable(error) && !(error instanceof ReplacedObjectError);
 }

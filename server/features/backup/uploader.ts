@@ -1,5 +1,5 @@
 /**
- * Writes objects from this node's logs, as the planner asks. It finds the records and keeps the pace, and
+ * Uploads objects from this node's logs at the planner's request. It locates the records and enforces the rate limit.
  * `object_builder.ts` reads them.
  *
  * @module
@@ -37,31 +37,31 @@ import {
 } from "./object_builder.ts";
 import { checkedIndexOf, type CheckOptions, isUnusable } from "./object_check.ts";
 
-/** Bytes of one read by this thread. Checking and copying them takes about a tenth of a millisecond. */
+/** Size of one read on the main thread, in bytes. Verifying and copying it takes about 0.1 ms. */
 const READ_BYTES = 256 * 1024;
-/** Reads that have waited for the bucket may make up for so much time, milliseconds. */
+/** Maximum delay that reads may catch up on after waiting for the bucket, in milliseconds. */
 const CATCH_UP_MS = 1000;
 
-/** Makes an object once more, and fills `fingerprint` when its last byte is made. */
+/** Produces an object, and sets `fingerprint` after its last byte. It can be called repeatedly. */
 type Write = (target: ObjectTarget, fingerprint: Fingerprint) => Promise<void>;
 
 /** One attempt at a job. */
 interface Attempt {
   readonly failures: UploadResult["failures"];
-  /** This thread reads all records itself, so that the store notes what is damaged. */
+  /** Whether the main thread reads all records through the log store, so that the store records any corruption. */
   readonly readsHere: boolean;
 }
 
-/** A range can't be read here. */
+/** A range cannot be read from the local log store. */
 class UnreadableError extends Error {}
 
-/** One per node. */
+/** Runs the node's upload jobs. Owns their deduplication and their rate limits. */
 export class Uploader {
   readonly #context: BackupContext;
   readonly #signal: AbortSignal;
-  /** Whoever asks again, after a timeout or as the next planner, gets the result of the same upload. */
+  /** Uploads in progress, by object name. A retry, or a request from a new planner, joins the existing upload. */
   readonly #running: Map<string, Promise<UploadResult>> = new Map();
-  /** When the next read is due, by the key of its pace. */
+  /** Time at which the next read is due, by rate limit key. */
   readonly #dueMs: Map<string, number> = new Map();
   #sequence = 0;
 
@@ -70,7 +70,7 @@ export class Uploader {
     this.#signal = signal;
   }
 
-  /** @throws {ObjectStoreError | RejectedError} Then nothing counts as uploaded. */
+  /** Uploads one object. @throws {ObjectStoreError | RejectedError} in which case nothing counts as uploaded. */
   upload(job: UploadJob): Promise<UploadResult> {
     const name = this.#nameOf(job);
     const running = this.#running.get(name) ??
@@ -81,8 +81,8 @@ export class Uploader {
     return running;
   }
 
-  /** Writes a moment or a snapshot. Fails as {@link upload} does. */
-  async put(name: string, bytes: Uint8Array, options: { looksFirst: boolean }): Promise<void> {
+  /** Uploads a restore point or a snapshot. Throws the same errors as {@link upload}. */
+  async put(name: string, bytes: Uint8Array, options: { checksFirst: boolean }): Promise<void> {
     const { store } = this.#context;
     const write: Write = (target, fingerprint) =>
       writeBody([bytes], { store, target, fingerprint });
@@ -100,34 +100,34 @@ export class Uploader {
     const { blockBytes, buildObject } = this.#context, { failures } = attempt;
     const header = job.object.kind === "segment" ? job.object.header : null;
     const write: Write = (target, fingerprint) =>
-      buildObject({ header, blockBytes, fingerprint, steps: this.#paced(job, attempt) }, target);
+      buildObject({ header, blockBytes, fingerprint, steps: this.#throttledSteps(job, attempt) }, target);
     try {
       const readsBlocks = job.object.kind === "segment" && job.object.isRepair === true;
-      const options = { looksFirst: header !== null, readsBlocks };
+      const options = { checksFirst: header !== null, readsBlocks };
       const { sha256 = null } = await this.#putOnce(name, write, options);
       return { name, failures, sha256 };
     } catch (error) {
       if (error instanceof UnreadableError) return { name, failures, sha256: null };
       if (!(error instanceof UnreadableFramesError)) throw error;
       const fields = { object: name, reason: error.message };
-      this.#context.logger.log("info", "an upload reads its logs again, through the store", fields);
+      this.#context.logger.log("info", "retrying an upload through the log store", fields);
       return await this.#upload(name, job, { failures: [], readsHere: true });
     }
   }
 
   /**
-   * ⛔ A name has one content. If the name is taken, or the answer is lost, the object counts only if it is the same as this
-   * one. `looksFirst`: also for a store that ignores `isCreateOnly`.
+   * ⛔ A name always has the same content. If the object exists or the response is lost, the upload succeeds only if
+   * the content matches. `checksFirst` checks before writing, for object stores that ignore `isCreateOnly`.
    *
-   * ⛔ Returns the fingerprint of this node's own bytes. A digest that came from the bucket would prove nothing.
+   * ⛔ Returns the fingerprint of the local data. A digest read from the bucket would prove nothing.
    */
   async #putOnce(
     name: string,
     write: Write,
-    options: { looksFirst: boolean } & CheckOptions,
+    options: { checksFirst: boolean } & CheckOptions,
   ): Promise<Fingerprint> {
     const own = { lengthBytes: -1, checksum: 0 };
-    let found = options.looksFirst ? await this.#look(name, options) : null;
+    let found = options.checksFirst ? await this.#findExisting(name, options) : null;
     if (found === null || found === "unusable") {
       try {
         await write({ name, isCreateOnly: found === null }, own);
@@ -135,9 +135,9 @@ export class Uploader {
       } catch (error) {
         const mayBeThere = isObjectStoreError(error, "exists") ||
           (isObjectStoreError(error, "unavailable") && own.lengthBytes >= 0);
-        found = mayBeThere ? await this.#look(name, options) : null;
-        if (found === "unusable" && !options.looksFirst) {
-          return await this.#putOnce(name, write, { looksFirst: true });
+        found = mayBeThere ? await this.#findExisting(name, options) : null;
+        if (found === "unusable" && !options.checksFirst) {
+          return await this.#putOnce(name, write, { checksFirst: true });
         }
         if (found === null || found === "unusable") throw error;
       }
@@ -145,21 +145,21 @@ export class Uploader {
     const expected = own.lengthBytes < 0 ? await fingerprintOf(write) : own;
     if (isSameObject(found, expected)) return expected;
     const context = { ...this.#context, folder: name.slice(0, name.indexOf("/")) };
-    throw await reportConflict(context, `${name} has other bytes than this cluster has for it`);
+    throw await reportConflict(context, `${name} differs from this cluster's data`);
   }
 
   /**
-   * `unusable`: it is archived or damaged, and is written again. ⛔ It is never deleted for that: the request may arrive once
-   * more when the new object is the only copy.
+   * Returns the fingerprint of an existing object, or `unusable` if it is archived or corrupt and must be overwritten.
+   * ⛔ Never delete such an object. A delayed delete request could arrive when the new object is the only copy.
    */
-  async #look(name: string, options: CheckOptions): Promise<Fingerprint | "unusable" | null> {
+  async #findExisting(name: string, options: CheckOptions): Promise<Fingerprint | "unusable" | null> {
     try {
       const { bytes, lengthBytes } = await this.#context.store.get(name, { last: 4 });
       const found = { lengthBytes, checksum: getU32(bytes, 0) };
-      // Its last bytes don't show damage in its blocks, and a repair uploads the same name again.
+      // Read all blocks. The trailer does not reveal corrupt blocks, and a repair uploads under the same name.
       if (parseTailName(name)?.kind === "pieces") {
-        for (const piece of await readTailIndex(this.#context, name)) {
-          await readBlocks(this.#context, name, [piece]);
+        for (const chunk of await readTailIndex(this.#context, name)) {
+          await readBlocks(this.#context, name, [chunk]);
         }
       }
       if (parseSegmentObjectName(name) === null) return found;
@@ -172,43 +172,43 @@ export class Uploader {
     }
   }
 
-  /** Yields the steps for about a block at a time, or for one extent. */
-  async *#paced(job: UploadJob, attempt: Attempt): AsyncGenerator<BuildStep[]> {
+  /** Yields the steps at the job's rate, in batches of about one block or one extent. */
+  async *#throttledSteps(job: UploadJob, attempt: Attempt): AsyncGenerator<BuildStep[]> {
     let steps: BuildStep[] = [], costBytes = 0;
     for await (const step of this.#steps(job, attempt)) {
       steps.push(step);
-      if ("pieceOf" in step) costBytes += RANGE_COST_BYTES;
+      if ("chunkOf" in step) costBytes += RANGE_COST_BYTES;
       else costBytes += "frames" in step ? step.frames.lengthBytes : step.records.bytes.length;
       if (costBytes < this.#context.blockBytes) continue;
-      const dueMs = this.#book(job.pace, costBytes);
+      const dueMs = this.#charge(job.rateLimit, costBytes);
       if ("frames" in step) step.spreadMs = dueMs - this.#context.clock.nowMs();
       yield steps;
-      await this.#pauseUntil(dueMs);
+      await this.#sleepUntil(dueMs);
       [steps, costBytes] = [[], 0];
     }
     yield steps;
-    await this.#pauseUntil(this.#book(job.pace, costBytes));
+    await this.#sleepUntil(this.#charge(job.rateLimit, costBytes));
   }
 
   async *#steps({ object, ranges }: UploadJob, attempt: Attempt): AsyncGenerator<BuildStep> {
     for (const [at, range] of ranges.entries()) {
       for (let position = range.from; position < range.to;) {
         const step = await this.#stepAt(range, position, attempt).catch((error) => {
-          const isDamaged = errorCodeOf(error) === "corrupt";
-          attempt.failures.push({ range: at, isDamaged, reason: (error as Error).message });
+          const isCorrupt = errorCodeOf(error) === "corrupt";
+          attempt.failures.push({ range: at, isCorrupt, reason: (error as Error).message });
           return null;
         });
-        // One partition doesn't keep the others from their backup.
+        // In a shared object, one unreadable range must not fail the others.
         if (step === null && ranges.length > 1) break;
         if (step === null) throw new UnreadableError();
         yield step;
         position = "frames" in step ? step.frames.to : position + step.records.count;
       }
-      if (object.kind !== "segment") yield { pieceOf: range };
+      if (object.kind !== "segment") yield { chunkOf: range };
     }
   }
 
-  /** Records that are still in the journal come from this thread's memory. */
+  /** Returns the next step of a range. Records that are still in the journal are read from memory. */
   async #stepAt(
     range: LogRange,
     position: number,
@@ -217,10 +217,10 @@ export class Uploader {
     const name = logNameOf(range);
     const log = this.#context.logs.get(name);
     if (log === undefined || log.endPosition < range.to) {
-      throw new Error(`node ${this.#context.nodeId} lacks records of ${name}`);
+      throw new Error(`node ${this.#context.nodeId} is missing records of ${name}`);
     }
     const bounded = new BoundedLog(log, range.to);
-    // It is tried again and again, so it doesn't read all that is before the damage.
+    // Fail fast on known corruption, so that retries do not reread everything before it.
     const damage = log.damage.find(({ endPosition, firstPosition }) =>
       firstPosition < range.to && endPosition > position
     );
@@ -231,11 +231,11 @@ export class Uploader {
     return { records: await bounded.readAt(position, { maxBytes }) };
   }
 
-  /** Returns the time at which the pace has allowed these bytes, too. */
-  #book({ bytesPerSecond, key }: UploadJob["pace"], lengthBytes: number): number {
+  /** Charges bytes to the rate limit, and returns the time at which they are paid off. */
+  #charge({ bytesPerSecond, key }: UploadJob["rateLimit"], lengthBytes: number): number {
     const nowMs = this.#context.clock.nowMs();
     const beforeMs = this.#dueMs.get(key) ?? -Infinity;
-    // After a longer time it is the next round, which has nothing to make up for.
+    // A longer gap means that a new cycle has started, which has nothing to catch up on.
     const fromMs = beforeMs < nowMs - 2 * CATCH_UP_MS
       ? nowMs
       : Math.max(beforeMs, nowMs - CATCH_UP_MS);
@@ -244,7 +244,7 @@ export class Uploader {
     return dueMs;
   }
 
-  async #pauseUntil(dueMs: number): Promise<void> {
+  async #sleepUntil(dueMs: number): Promise<void> {
     const { clock } = this.#context, nowMs = clock.nowMs();
     this.#signal.throwIfAborted();
     if (dueMs >= nowMs + 1) await sleep(clock, dueMs - nowMs, this.#signal);

@@ -1,6 +1,6 @@
 /**
- * Gets ranges of logs into the bucket, for the planner: chooses the nodes, puts short ranges into shared objects, and asks the
- * next holder after a failure. It also has each sealed segment uploaded as an object, and records that in metadata.
+ * Schedules uploads for the planner. It assigns log ranges to nodes, groups small ranges into shared objects, and
+ * retries on another replica after a failure. It also uploads each sealed segment and records that in metadata.
  *
  * @module
  */
@@ -24,59 +24,59 @@ import {
 import type { Claims } from "./claims.ts";
 import { segmentIdOf, segmentObjectName } from "./names.ts";
 
-/** Objects that a node writes at a time for one purpose. Each takes a request, or some tens of milliseconds. */
+/** Maximum number of concurrent uploads per node and purpose. Each is one request of some tens of milliseconds. */
 const JOBS_MAX = 4;
-/** What the store holds of one object, bytes. Those that a node writes at a time for one purpose hold twice as much at most. */
+/** Bytes that the object store buffers per upload. The uploads of one node and purpose buffer at most twice this. */
 const HELD_BYTES = 16 * 1024 * 1024;
 /**
- * In the daily rewrite, a piece of this size gets an object of its own, in bytes. That is one request a day. A shared
- * object of days stays long, and is copied whenever one of its pieces is deleted (`tail_erasure.ts`).
+ * Size at which a chunk gets its own object in the daily consolidation, in bytes. This costs one request per day. A
+ * shared `days` object is long-lived, and is copied whenever one of its chunks is deleted (`tail_erasure.ts`).
  */
 const DAY_CHUNK_BYTES = 1024 * 1024;
-/** Ranges in a shared object. Its job and its index are encoded in one turn of the event loop. */
+/** Maximum number of ranges per shared object. Its job and its index are encoded in one event loop turn. */
 const SHARED_RANGES_MAX = 4096;
-/** Nothing is read more slowly. */
+/** Lower bound of the read rate limit. */
 const BYTES_PER_SECOND_MIN = 4_000_000;
-/** An upload that is slower is given to the next holder. */
+/** Minimum upload rate. A slower upload times out and is retried on the next replica. */
 const SLOWEST_BYTES_PER_MS = 250;
-/** For so many rounds after a failure, a node is asked last. */
+/** Number of cycles for which a node is tried last after a failure. */
 const AVOIDED_CYCLES = 5;
-/** Segments in one pass of {@link Uploads.storeSegments}, and in one command. */
+/** Maximum number of segments per pass of {@link Uploads.storeSegments}, and per metadata command. */
 const PASS_SEGMENTS_MAX = 20_000;
 const COMMAND_SEGMENTS_MAX = 500;
-/** The backoff after refused uploads doubles this many times, up to 15 cycles for a segment and 7 for all of them. */
+/** Maximum doublings of the backoff after rejected uploads: up to 15 cycles for a segment, and 7 for a pass. */
 const DOUBLINGS_MAX = { segment: 4, pass: 3 } as const;
-/** Uploads are failing after this many cycles, and no sooner than after this time in milliseconds. */
+/** Grace period before failing uploads are reported: `cycles` backup cycles, but at least `msMin` milliseconds. */
 const GRACE = { cycles: 3, msMin: 10_000 } as const;
-/** Longer than the time limit for the largest segment, milliseconds. */
+/** Time after which the job counts as stalled, in milliseconds. It exceeds the timeout for the largest segment. */
 const STALLED_AFTER_MS = 2 * 3_600_000;
-/** The rank of a segment whose last upload was refused. */
+/** The rank of a segment whose last upload was rejected. */
 const RANK_REJECTED = 2;
-/** The subject for failures to record uploaded segments. */
-const RECORDING = "the update of metadata";
+/** The job subject for failures to record uploaded segments in metadata. */
+const RECORDING = "the metadata update";
 
-/** A node has begun to send an object, and has failed. Each retry may send all its data again. */
+/** An upload failed after it had started. Each retry may resend all its data. */
 class UploadError extends Error {}
 
-/** A range that is to be in the bucket. */
+/** A log range to upload, and the state of its attempts. */
 export class Upload {
   readonly range: LogRange;
   readonly segment: SegmentInfo;
-  /** An estimate. */
+  /** Estimated size, in bytes. */
   readonly bytes: number;
-  /** It is the whole sealed segment, and becomes that one's object. */
+  /** Whether the range is an entire sealed segment, which is uploaded as a segment object. */
   readonly isObject: boolean;
   readonly isCompacted: boolean;
-  /** ⛔ Only after a good answer. */
+  /** ⛔ Set only after a successful response. */
   isDone = false;
-  /** The nodes that were asked. True: the node's replica is damaged. */
+  /** The nodes tried so far. The value is true if the node's replica is corrupt. */
   readonly tried: Map<number, boolean> = new Map();
-  reason = "none of its nodes answers";
-  /** The failure of the last request that had this range. `null`: no such request has failed. */
+  reason = "no replica is available";
+  /** The error of the last failed request that included this range, or `null` if none has failed. */
   error: UploadError | null = null;
-  /** Lower ones come first. */
+  /** Priority. Lower ranks are uploaded first. */
   rank = 0;
-  /** It hasn't begun in time, and no node is asked any more. */
+  /** Whether the upload did not start in time, and is left to a later cycle. */
   isPostponed = false;
 
   constructor(
@@ -93,26 +93,26 @@ export class Upload {
   }
 }
 
-/** Why something is uploaded. */
+/** The kind and timing of a set of uploads. */
 interface Purpose {
-  /** `segments`: only objects of segments, which are recorded in metadata. */
+  /** `segments` uploads only segment objects, and records them in metadata. */
   readonly kind: "minutes" | "days" | "segments";
-  /** The bucket's time, for names. */
+  /** The bucket time to use in object names. */
   readonly timeMs: number;
-  /** The reads are spread over so many milliseconds. */
+  /** Time over which the reads are spread, in milliseconds. */
   readonly spreadMs: number;
-  /** What a node hasn't begun after so many milliseconds is postponed. Default: nothing is. */
-  readonly patienceMs?: number;
+  /** Time after which uploads that have not started are postponed, in milliseconds. Default: no limit. */
+  readonly timeoutMs?: number;
 }
 
-/** One per planner. */
+/** Dispatches one planner's uploads to the nodes, and owns the `segment-upload` job. */
 export class Uploads {
-  /** The tail objects that were written. The planner empties this. */
+  /** The tail objects written so far. The planner removes those that it has referenced. */
   readonly tails: string[] = [];
   readonly #context: FolderContext;
   readonly #signal: AbortSignal;
   readonly #claims: Claims;
-  /** The SHA-256 of each uploaded segment that metadata doesn't know yet. */
+  /** The SHA-256 of each uploaded segment that is not recorded in metadata yet. */
   readonly #uploaded: WeakMap<SegmentInfo, string> = new WeakMap();
   readonly #failedMs: Map<number, number> = new Map();
   readonly #job: BackgroundJob;
@@ -127,8 +127,8 @@ export class Uploads {
     this.#signal = signal;
     this.#job = context.jobs.register({
       name: "segment-upload",
-      impact: "sealed segments are not uploaded, so they can't leave the disks",
-      advice: 'Watch the free space. See "When the backup fails" in OPERATIONS.md',
+      impact: "sealed segments are not uploaded, so they cannot be offloaded",
+      advice: 'Monitor free disk space. See "When the backup fails" in OPERATIONS.md',
       graceMs: Math.max(GRACE.cycles * context.everyMs, GRACE.msMin),
       stalledAfterMs: STALLED_AFTER_MS,
     });
@@ -149,16 +149,16 @@ export class Uploads {
       );
   }
 
-  /** Resolves when each one is done, or all its holders were asked. @throws as `Claims.claim()` does. */
+  /** Resolves when each upload has succeeded or been tried on all replicas. @throws the errors of `Claims.claim()`. */
   async run(uploads: readonly Upload[], purpose: Purpose): Promise<void> {
-    // ⛔ Rule 12. All uploads of the planner pass here. So does each restore point, also if it needs no upload.
+    // ⛔ Rule 12. Every upload and every restore point passes through here, even a restore point without uploads.
     await this.#claims.claim();
     for (let left = uploads, { spreadMs } = purpose; left.length > 0; spreadMs /= 8) {
       const byNode = new Map<number, Upload[]>();
-      // ⛔ What such a node writes would count as uploaded, and be nowhere for a restore.
+      // ⛔ Skip nodes with a different bucket. Their objects would count as uploaded, but no restore would find them.
       const unseen = this.#context.unseenNodes();
       await this.#context.clock.turns.forEach(left, (upload) => {
-        const node = this.#holderOf(upload.segment, [...upload.tried.keys(), ...unseen]);
+        const node = this.#replicaFor(upload.segment, [...upload.tried.keys(), ...unseen]);
         if (node === undefined) return;
         upload.tried.set(node, false);
         byNode.get(node)?.push(upload) ?? byNode.set(node, [upload]);
@@ -172,7 +172,7 @@ export class Uploads {
     }
   }
 
-  /** Uploads the sealed segments that have no object, the oldest first. Returns the names of those that are lost. */
+  /** Uploads the sealed segments that have no object, oldest first. Returns the object names of lost segments. */
   async storeSegments(): Promise<string[]> {
     const backoff = { stepMs: this.#context.everyMs, doublingsMax: DOUBLINGS_MAX.pass };
     if (this.#job.isBackingOff("", backoff)) return this.#lost;
@@ -182,7 +182,7 @@ export class Uploads {
     return this.#lost;
   }
 
-  /** @throws {UploadError} if uploads have failed, and none has succeeded. */
+  /** Runs one pass. @throws {UploadError} if uploads have failed and none has succeeded. */
   async #storeDue(): Promise<void> {
     const { clock, everyMs, folder, metadata } = this.#context;
     const uploads: Upload[] = [];
@@ -198,47 +198,47 @@ export class Uploads {
     const pending = new Set(uploads.map(({ range }) => segmentSubject(range)));
     this.#job.retain((subject) => subject === RECORDING ? pending.size > 0 : pending.has(subject));
     const due = this.#dueOf(uploads);
-    // An idle cluster makes no claim.
+    // Skip the claim if there is nothing to upload, so that an idle cluster writes nothing.
     if (due.length > 0) await this.run(due, { kind: "segments", timeMs: 0, spreadMs: everyMs / 2 });
     await this.#record();
     const failed = due.filter(({ isDone }) => !isDone);
     this.#lost = failed.filter((upload) => this.isLost(upload))
       .map(({ range }) => segmentObjectName(folder, range));
-    // Refused uploads come first: a report names the first failure.
-    const refused = failed.filter(({ error }) => error !== null);
-    for (const { error, range } of refused) this.#job.failed(error, segmentSubject(range));
+    // Record rejected uploads first, because a status report shows the first failure.
+    const rejected = failed.filter(({ error }) => error !== null);
+    for (const { error, range } of rejected) this.#job.failed(error, segmentSubject(range));
     for (const upload of failed) {
       const { error, range, rank, reason } = upload;
-      // It wasn't sent, so it gets no backoff. One that was refused earlier keeps that error.
-      const isNews = rank < RANK_REJECTED || this.isLost(upload);
-      if (error === null && isNews) this.#job.failed(reason, segmentSubject(range));
+      // An upload that was not sent gets no backoff. If it was rejected earlier, it keeps that error.
+      const isNewFailure = rank < RANK_REJECTED || this.isLost(upload);
+      if (error === null && isNewFailure) this.#job.failed(reason, segmentSubject(range));
     }
-    if (refused.length > 0 && failed.length === due.length) throw refused[0]!.error;
+    if (rejected.length > 0 && failed.length === due.length) throw rejected[0]!.error;
   }
 
   /**
-   * Leaves out the uploads that are backing off, and ranks the others. ⛔ Refused segments come last, and before them the
-   * others of their topics. A node gets no more uploads after its first failure, so they would block all newer segments.
+   * Filters out the uploads in backoff, and ranks the rest. ⛔ Rejected segments come last, preceded by the other
+   * segments of their topics. A node's pass stops at its first failure, so they would otherwise block newer segments.
    */
   #dueOf(uploads: readonly Upload[]): Upload[] {
     const backoff = { stepMs: this.#context.everyMs, doublingsMax: DOUBLINGS_MAX.segment };
-    const refused = new Set(
+    const rejected = new Set(
       uploads.filter(({ range }) =>
         this.#job.failureOf(segmentSubject(range))?.error instanceof UploadError
       ),
     );
     const topicOf = ({ range }: Upload) => topicOfPartition(range.partition);
-    const topics = new Set([...refused].map(topicOf));
+    const topics = new Set([...rejected].map(topicOf));
     for (const upload of uploads) {
-      upload.rank = refused.has(upload) ? RANK_REJECTED : Number(topics.has(topicOf(upload)));
+      upload.rank = rejected.has(upload) ? RANK_REJECTED : Number(topics.has(topicOf(upload)));
     }
     return uploads.filter((upload) =>
-      !refused.has(upload) || !this.#job.isBackingOff(segmentSubject(upload.range), backoff)
+      !rejected.has(upload) || !this.#job.isBackingOff(segmentSubject(upload.range), backoff)
     );
   }
 
-  /** The one that led the segment comes first: it has it in its page cache. */
-  #holderOf(segment: SegmentInfo, except: readonly number[]): number | undefined {
+  /** Chooses the replica to upload from. The segment's leader is preferred, because its page cache has the data. */
+  #replicaFor(segment: SegmentInfo, except: readonly number[]): number | undefined {
     const { clock, everyMs, isLive } = this.#context;
     const sinceMs = clock.nowMs() - AVOIDED_CYCLES * everyMs;
     const rankOf = (node: number) =>
@@ -247,16 +247,16 @@ export class Uploads {
       .sort((a, b) => rankOf(a) - rankOf(b))[0];
   }
 
-  /** After the first failure of the node or its way to the bucket, it gets no more of them. */
+  /** Runs uploads on one node. Stops after the first failure of the node or of its bucket access. */
   async #runAt(node: number, uploads: Upload[], purpose: Purpose): Promise<void> {
     const bytesPerSecond = Math.max(
       BYTES_PER_SECOND_MIN,
       1000 * costOf(uploads) / purpose.spreadMs,
     );
-    const pace = { key: `${purpose.kind} ${node}`, bytesPerSecond };
+    const rateLimit = { key: `${purpose.kind} ${node}`, bytesPerSecond };
     const running = new Set<Promise<void>>();
     let heldBytes = 0, failure: string | null = null;
-    const { clock } = this.#context, endMs = clock.nowMs() + (purpose.patienceMs ?? Infinity);
+    const { clock } = this.#context, endMs = clock.nowMs() + (purpose.timeoutMs ?? Infinity);
     const ranks = [...Map.groupBy(uploads, ({ rank }) => rank)].sort(([a], [b]) => a - b);
     for (const group of ranks.values().flatMap(([, ofRank]) => this.#grouped(ofRank, purpose))) {
       const bytes = Math.min(bytesOf(group), HELD_BYTES);
@@ -269,10 +269,10 @@ export class Uploads {
         continue;
       }
       heldBytes += bytes;
-      const job = this.#runJob(node, group, { ...purpose, pace }).catch((error) => {
+      const job = this.#runJob(node, group, { ...purpose, rateLimit }).catch((error) => {
         failure = `node ${node}: ${(error as Error).message}`;
-        const refusal = new UploadError(failure);
-        for (const upload of group) upload.error = refusal;
+        const rejection = new UploadError(failure);
+        for (const upload of group) upload.error = rejection;
         this.#failedMs.set(node, clock.nowMs());
       }).finally(() => {
         heldBytes -= bytes;
@@ -285,8 +285,8 @@ export class Uploads {
   }
 
   /**
-   * Compacted topics share objects only with each other. Their segments often go before they have an object, and then the
-   * pieces stay for as long as their moments.
+   * Groups uploads into objects. Compacted topics share objects only with each other. Their segments are often replaced
+   * before they have an object, and their chunks then remain for as long as their restore points.
    */
   *#grouped(uploads: readonly Upload[], { kind }: Purpose): Generator<Upload[]> {
     const { sharedBytes } = this.#context, pieceBytes = this.#chunkBytesOf(kind);
@@ -309,7 +309,7 @@ export class Uploads {
     }
   }
 
-  /** A piece of this size gets an object of its own. */
+  /** Returns the size at which a chunk gets its own object. */
   #chunkBytesOf(kind: Purpose["kind"]): number {
     const { pieceBytes } = this.#context;
     return kind === "days" ? Math.min(pieceBytes, DAY_CHUNK_BYTES) : pieceBytes;
@@ -318,42 +318,42 @@ export class Uploads {
   async #runJob(
     node: number,
     group: Upload[],
-    { kind, pace, timeMs }: Purpose & Pick<UploadJob, "pace">,
+    { kind, rateLimit, timeMs }: Purpose & Pick<UploadJob, "rateLimit">,
   ): Promise<void> {
     const first = group[0]!;
-    if (kind === "segments") return await this.#store(node, first, pace);
-    if (first.isObject) return void (first.isDone = await this.#putObject(node, first, pace));
+    if (kind === "segments") return await this.#store(node, first, rateLimit);
+    if (first.isObject) return void (first.isDone = await this.#putObject(node, first, rateLimit));
     const isShared = first.bytes < this.#chunkBytesOf(kind);
     const object = isShared ? { kind, timeMs } : { kind: "piece" as const };
-    const { failures, name } = await this.#send(node, group, { object, pace });
+    const { failures, name } = await this.#send(node, group, { object, rateLimit });
     const failed = new Set(failures.map(({ range }) => range));
     for (const [at, upload] of group.entries()) upload.isDone = !failed.has(at);
     if (failed.size < group.length && kind === "minutes") this.tails.push(name);
   }
 
-  /** Returns whether the bucket has the segment's object now. */
-  async #putObject(node: number, upload: Upload, pace: UploadJob["pace"]): Promise<boolean> {
+  /** Uploads a segment object unless it exists. Returns whether the bucket now has it. */
+  async #putObject(node: number, upload: Upload, rateLimit: UploadJob["rateLimit"]): Promise<boolean> {
     if (this.hasObject(upload.segment)) return true;
-    const { sha256 } = await this.#send(node, [upload], { object: objectOf(upload), pace });
+    const { sha256 } = await this.#send(node, [upload], { object: objectOf(upload), rateLimit });
     if (sha256 !== null) this.#uploaded.set(upload.segment, sha256);
     return sha256 !== null;
   }
 
-  /** The object is what one replica has. Before the replicas go for its sake, `tiers.ts` compares it with them. */
-  async #store(node: number, upload: Upload, pace: UploadJob["pace"]): Promise<void> {
+  /** Uploads a segment from one replica. `tiers.ts` compares the object with the replicas before offloading them. */
+  async #store(node: number, upload: Upload, rateLimit: UploadJob["rateLimit"]): Promise<void> {
     const { clock, everyMs, metadata } = this.#context;
     const { range, segment } = upload;
     const partition = metadata.state.partitions.get(range.partition);
     const isCurrent = partition && segmentOf(partition, range.segment) === segment;
     if (!isCurrent || segment.stored !== null) return void (upload.isDone = true);
-    upload.isDone = await this.#putObject(node, upload, pace);
+    upload.isDone = await this.#putObject(node, upload, rateLimit);
     if (!upload.isDone) return;
     this.#job.succeeded(segmentSubject(range));
     const isFull = this.#unrecorded.push(upload) >= COMMAND_SEGMENTS_MAX;
     if (isFull || clock.nowMs() - this.#recordedMs > everyMs / 4) await this.#record();
   }
 
-  /** After a failure the next pass finds them again. */
+  /** Records the uploaded segments in metadata. After a failure, the next pass finds them again. */
   async #record(): Promise<void> {
     const { clock, folder, metadata } = this.#context;
     const uploads = this.#unrecorded;
@@ -370,7 +370,7 @@ export class Uploads {
     } catch (error) {
       this.#job.failed(error, RECORDING);
     }
-    // ⛔ Also after a failure: the command may be applied, and a sweep may then find that the object has vanished.
+    // ⛔ Clear them after a failure too. The command may still be applied, and the object may later be found missing.
     for (const { segment } of uploads) this.#uploaded.delete(segment);
   }
 
@@ -384,15 +384,15 @@ export class Uploads {
       Math.ceil(costOf(group) / SLOWEST_BYTES_PER_MS);
     const ranges = group.map(({ range }) => range);
     const result = await call(node, "upload", { ...job, folder, ranges }, timeoutMs);
-    for (const { isDamaged, range, reason } of result.failures) {
-      group[range]!.tried.set(node, isDamaged);
+    for (const { isCorrupt, range, reason } of result.failures) {
+      group[range]!.tried.set(node, isCorrupt);
       group[range]!.reason = reason;
     }
     return result;
   }
 }
 
-/** The sum of their estimates. */
+/** Returns the total estimated size of the uploads. */
 export function bytesOf(uploads: readonly Upload[]): number {
   return uploads.reduce((sum, { bytes }) => sum + bytes, 0);
 }
@@ -405,6 +405,6 @@ function objectOf({ range, segment }: Upload): UploadJob["object"] {
   const { from: _, to: length, ...id } = range;
   const { count, sha256, timestampMsMax } = segment;
   const header = { ...id, count: count!, length, timestampMsMax };
-  // A segment keeps its digest when it no longer counts as stored.
+  // A digest indicates a repair, because a segment keeps it after being marked as not uploaded.
   return { kind: "segment", header, ...sha256 !== null && { isRepair: true } };
 }

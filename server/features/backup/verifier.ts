@@ -1,10 +1,10 @@
 /**
- * Verifies that the newest restore point can be restored, and repairs the bucket from the disks if it can't.
+ * Verifies that the latest restore point is restorable, and repairs the bucket from local replicas if it is not.
  *
- * ⛔ Rule 13. A successful upload says nothing about the bucket an hour later. So each backup cycle asks for the newest
- * restore point and its snapshot, and a regular verification inspects all that it needs (`inspection.ts`). Damage is
- * recorded in metadata, so `check` fails on every node and after a restart. Only the verification of a later restore
- * point clears it.
+ * ⛔ Rule 13. A successful upload does not guarantee that the object still exists later. Each backup cycle therefore
+ * checks the latest restore point and its snapshot, and a periodic verification inspects everything they reference
+ * (`inspection.ts`). Corruption is recorded in metadata, so `check` fails on every node and after a restart. Only a
+ * successful verification of a later restore point clears it.
  *
  * @module
  */
@@ -18,40 +18,40 @@ import { segmentObjectName } from "./names.ts";
 import { ScanStore } from "./scan_store.ts";
 import type { Uploads } from "./uploads.ts";
 
-/** Minimum pause between two verifications, in backup cycles. The maximum is the period of the sweep. */
-const PAUSE_CYCLES_MIN = 10;
-/** The pause grows with the cost of a verification, so that the average per backup cycle stays below these. */
+/** Minimum interval between verifications, in backup cycles. The maximum is the sweep interval. */
+const INTERVAL_CYCLES_MIN = 10;
+/** Budget per backup cycle. The interval grows with a verification's cost to keep the average below it. */
 const REQUESTS_PER_CYCLE = 25;
 const BYTES_PER_CYCLE = 1024 * 1024;
-/** Number of consecutive repairs that are verified without a pause. */
+/** Maximum number of consecutive repairs that are verified immediately. */
 const PROMPT_REPAIRS_MAX = 3;
-/** Maximum number of segments in one command, and of missing objects that metadata names. */
+/** Maximum number of segments per command, and of missing objects listed in metadata. */
 const COMMAND_SEGMENTS_MAX = 500;
 const MISSING_MAX = 10;
 
-/** What the verifier needs of its planner. */
+/** Dependencies of {@link Verifier}, provided by the planner. */
 export interface VerifierParts {
   readonly uploads: Uploads;
   readonly signal: AbortSignal;
-  /** The bucket's time. */
+  /** Returns the bucket's time. */
   readonly nowMs: () => Promise<number>;
   /** Requests a new restore point, with a new snapshot. */
   readonly renew: () => void;
 }
 
-/** The verifications of one planner. The first one follows its first restore point. */
+/** Schedules one planner's verifications and repairs. The first verification follows its first restore point. */
 export class Verifier {
-  /** When the last verification without damage began, by the node's clock; `null`: there was none. */
+  /** Local start time of the last verification that found no corruption, or `null` if there was none. */
   verifiedMs: number | null = null;
   readonly #context: FolderContext;
   readonly #parts: VerifierParts;
   readonly #job: BackgroundJob;
   readonly #scan: ScanStore;
   readonly #inspector: Inspector;
-  /** Of the verification that is running. */
+  /** Cost of the running verification. */
   #cost = { requests: 0, bytes: 0 };
   #point: VerificationTarget | null = null;
-  /** A restore point with a smaller Raft index began before the last damage was found or repaired. */
+  /** Minimum Raft index of a verifiable restore point. Earlier ones predate the last corruption or repair. */
   #indexMin = 0;
   #repairs = 0;
   #dueMs = -Infinity;
@@ -63,48 +63,48 @@ export class Verifier {
     this.#inspector = new Inspector({ ...context, store: this.#meteredStore() }, parts.signal);
     this.#job = context.jobs.register({
       name: "backup-verification",
-      impact: "it is not known whether the backup can be restored",
-      advice: "Check that the nodes may read and list the bucket",
-      graceMs: PAUSE_CYCLES_MIN * context.everyMs,
+      impact: "the backup is not verified, and may not be restorable",
+      advice: "Check that the nodes have permission to read and list the bucket",
+      graceMs: INTERVAL_CYCLES_MIN * context.everyMs,
     });
     parts.signal.addEventListener("abort", () => this.#job.stop());
   }
 
-  /** The planner has written a restore point. */
+  /** Called when the planner has written a restore point. */
   onRestorePoint(point: VerificationTarget): void {
     this.#point = point;
   }
 
-  /** A restore point names these tail objects. */
+  /** Called with the tail objects that a restore point references. */
   onTails(names: readonly string[]): void {
     for (const name of names) this.#inspector.unlisted.add(name);
   }
 
-  /** No node can read the segment, so restore points are without it. */
+  /** Called when no node can read the segment, so that restore points omit it. */
   onLost(segment: SegmentInfo): void {
     this.#inspector.lost.add(segment);
   }
 
-  /** Whether the last read of the object found a wrong checksum. */
-  isDamaged(name: string): boolean {
-    return this.#inspector.isDamaged(name);
+  /** Whether the last read of the object found a checksum mismatch. */
+  isCorrupt(name: string): boolean {
+    return this.#inspector.isCorrupt(name);
   }
 
-  /** The check of each cycle: two requests. It notices a bucket that was emptied or rolled back. */
+  /** Runs the per-cycle check, which costs two requests. It detects a bucket that was emptied or rolled back. */
   async checkNewest(): Promise<void> {
     const { recheckBucket, store } = this.#context;
     const objects = this.#point?.objects ?? [];
     const heads = await Promise.all(objects.map(({ name }) => store.head(name)));
     const lost = objects.find((_, at) => heads[at]?.isArchived !== false);
     if (lost === undefined) return;
-    await this.#reportCorruptObjects(`the bucket has lost ${lost.name}`);
-    // It may be the wrong bucket now, such as the empty directory below a mount point.
+    await this.#reportCorruptObjects(`missing from the bucket: ${lost.name}`);
+    // The bucket itself may have changed, for example to the empty directory under a mount point.
     recheckBucket();
     this.#dueMs = -Infinity;
     this.#requestRestorePoint();
   }
 
-  /** Begins a verification if one is due. Call it after each cycle. */
+  /** Starts a verification if one is due. Call it after each cycle. */
   async maybeVerify(): Promise<void> {
     const { clock, everyMs, sweepEveryMs } = this.#context, point = this.#point;
     if (point === null || point.indexBefore < this.#indexMin) return;
@@ -116,11 +116,11 @@ export class Verifier {
     const { bytes, requests } = this.#cost;
     const isPrompt = isDone && this.#repairs > 0 && this.#repairs <= PROMPT_REPAIRS_MAX;
     const cycles = isPrompt ? 0 : Math.max(
-      isDone ? PAUSE_CYCLES_MIN : 1,
+      isDone ? INTERVAL_CYCLES_MIN : 1,
       requests / REQUESTS_PER_CYCLE,
       bytes / BYTES_PER_CYCLE,
     );
-    // The check of a cycle may have asked for the next one meanwhile.
+    // The per-cycle check may have requested an earlier verification meanwhile.
     this.#dueMs = Math.min(this.#dueMs, clock.nowMs() + Math.min(cycles * everyMs, sweepEveryMs));
   }
 
@@ -132,18 +132,20 @@ export class Verifier {
       missing = findings.missing.slice(0, MISSING_MAX);
     const before = historyOf(this.#context);
     if (missing.some((name) => !before.missing.includes(name))) {
-      logger.log("error", "the bucket has lost objects that no node has", { first: missing[0] });
+      logger.log("error", "objects without a local replica are missing from the bucket", {
+        first: missing[0],
+      });
     }
     if (damage !== null) {
       this.#repairs++;
       await this.#reportCorruptObjects(damage, missing);
       return await this.#repair(findings).finally(() => this.#requestRestorePoint());
     }
-    // The check of a cycle has found damage meanwhile.
+    // Discard the result if the per-cycle check has found corruption meanwhile.
     if (point.indexBefore < this.#indexMin) return;
     this.#repairs = 0;
     await this.#record(null, missing);
-    if (before.damage !== null) logger.log("info", "the backup is repaired");
+    if (before.damage !== null) logger.log("info", "repaired the backup");
     if (missing.length === 0) this.verifiedMs = beganMs;
   }
 
@@ -154,7 +156,7 @@ export class Verifier {
     const { logger, machine } = this.#context, known = historyOf(this.#context).damage;
     this.#indexMin = machine.index;
     if (known === null) {
-      logger.log("warn", "the newest restore point can't be restored", { damage });
+      logger.log("warn", "the latest restore point is not restorable", { damage });
     }
     await this.#record(damage, missing);
   }
@@ -171,7 +173,7 @@ export class Verifier {
     await this.#context.metadata.propose(command);
   }
 
-  /** Segments that no longer count as stored are uploaded by the next cycle. */
+  /** Uploads the gaps, and marks the affected segments as not uploaded so that the next cycle uploads them. */
   async #repair({ gaps, stored }: Findings): Promise<void> {
     const { everyMs, metadata } = this.#context, { nowMs, uploads } = this.#parts;
     for (let at = 0; at < stored.length; at += COMMAND_SEGMENTS_MAX) {
@@ -191,7 +193,7 @@ export class Verifier {
     this.#parts.renew();
   }
 
-  /** Counts the cost of the inspections, and tells the job that they make progress. */
+  /** Wraps the store to count the cost of inspections, and to report progress to the job. */
   #meteredStore(): FolderContext["store"] {
     const { store } = this.#scan;
     const counted = async <T>(request: Promise<T>): Promise<T> => {
@@ -212,18 +214,18 @@ export class Verifier {
   }
 }
 
-/** Describes the damage to data that the disks still have; `null`: there is none. */
+/** Describes the findings that can be repaired from local replicas. Returns `null` if there are none. */
 function corruptionText(
   { gaps, objects, replaced, stored }: Findings,
   folder: string,
 ): string | null {
   if (replaced.length > 0) {
-    return `${replaced[0]} was replaced, and is uploaded again when you delete it`;
+    return `${replaced[0]} was replaced: delete it, and it will be uploaded again`;
   }
   const count = objects.length + stored.length + gaps.length;
   if (count === 0) return null;
   const range = gaps[0]?.range;
   const first = objects[0] ?? (stored[0] && segmentObjectName(folder, stored[0])) ??
     `records of segment ${range!.segment} of ${range!.partition}`;
-  return `the bucket has lost ${first}${count > 1 ? `, and ${count - 1} more parts` : ""}`;
+  return `missing from the bucket: ${first}${count > 1 ? `, and ${count - 1} more` : ""}`;
 }

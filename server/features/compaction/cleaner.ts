@@ -1,6 +1,6 @@
 /**
- * The work of compaction on bytes: notes the newest offset of each key, then makes the records of a new log. It has no
- * effects. A node runs it on a thread of its own, and a simulation calls it directly.
+ * The log cleaner. Its first pass records the latest offset of each key, and its second pass produces the records of a
+ * compacted segment. It does no I/O. A node runs it on a worker thread, and the simulation calls it directly.
  *
  * @module
  */
@@ -24,49 +24,49 @@ import { BatchReader } from "../../records/records.ts";
 import { filterBatch, type FilteredBatch, plainBatch } from "../../records/filtered_batch.ts";
 import { KeyMap } from "./key_map.ts";
 
-/** No further batch is added to so many bytes of a new log. A batch may be longer when it is packed anew. */
+/** Output size at which one `clean` call stops, in bytes. Recompression can make a batch larger than its input. */
 const CLEANED_BYTES_MAX = 512 * 1024;
-/** About so long is a batch that is joined from others, bytes. A longer message stays alone. */
+/** Target size of a merged batch, in bytes. A larger message gets its own batch. */
 const JOINED_BYTES_MAX = 16 * 1024;
 const NO_BYTES = new Uint8Array(0);
 
-/** The end of a new log. */
+/** The state at the end of the compacted segment being written. */
 export interface LogEnd {
-  /** Offsets without a message that no record has yet. The gaps of many reads become one. */
+  /** Number of removed offsets that no gap record covers yet. Gaps are merged across reads. */
   readonly gap: number;
-  /** The largest timestamp so far; −1: none. */
+  /** The largest timestamp so far, or −1 if there is none. */
   readonly timestampMs: number;
 }
 
 /** The end of an empty log. */
 export const EMPTY_LOG: LogEnd = { gap: 0, timestampMs: -1 };
 
-/** What is known after records were noted. */
-export interface Noted {
-  /** The offset after the last message that was noted. */
+/** The result of one call in the first pass. */
+export interface IndexResult {
+  /** The offset after the last indexed message. */
   readonly endOffset: number;
-  /** No more keys fit. */
+  /** Whether the key map is full. */
   readonly isFull: boolean;
-  /** Offset of the run's first tombstone; Infinity: there was none. */
+  /** Offset of the run's first tombstone, or Infinity if there was none. */
   readonly firstTombstone: number;
 }
 
-/** What has become of records. */
+/** The result of one call in the second pass. */
 export interface Cleaned {
-  /** To append to the new log. */
+  /** The records to append to the compacted segment. */
   readonly records: RecordBatch;
   readonly end: LogEnd;
-  /** The offset to go on from. */
+  /** The offset at which to continue. */
   readonly endOffset: number;
   /** Whether a message was removed. */
   readonly hasLost: boolean;
-  /** Whether there were blanks, or batches of transactions. */
+  /** Whether the input contained gap records, markers or transactional batches. */
   readonly hasMarks: boolean;
-  /** Messages without a key. */
+  /** Number of messages without a key. */
   readonly keyless: number;
 }
 
-/** A {@link Cleaner} that may be on another thread. It may change the bytes that it is given, and keeps none of them. */
+/** A {@link Cleaner} that may run on another thread. It may modify its input buffers, but does not retain them. */
 export type CleanerThread =
   & {
     [Name in keyof Cleaner]: (
@@ -75,32 +75,32 @@ export type CleanerThread =
   }
   & { close?: () => void };
 
-/** Serves one run at a time. ⛔ It must be given committed messages only: an aborted one would replace a key's value. */
+/** Cleans one run at a time. ⛔ Pass only committed messages, because an aborted one would replace a key's value. */
 export class Cleaner {
   #keys = new KeyMap(0);
   #keyBytesMax = 0;
   #firstTombstone = Infinity;
 
-  /** Forgets the last run. */
+  /** Resets the state for a new run. */
   begin({ keyBytesMax, seed }: { keyBytesMax: number; seed: number }): void {
     this.#keys = new KeyMap(seed);
     this.#keyBytesMax = keyBytesMax;
     this.#firstTombstone = Infinity;
   }
 
-  /** The first pass. Call it in the order of offsets. A batch is noted as a whole, so the last one may exceed the bound. */
-  note({ bytes, firstOffset }: StoredRecords): Noted {
+  /** The first pass. Call it in offset order. Batches are indexed whole, so the last may exceed the memory limit. */
+  index({ bytes, firstOffset }: StoredRecords): IndexResult {
     const records = new RecordReader(bytes);
     let endOffset = firstOffset, isFull = false;
     while (!isFull && records.next()) {
-      if (records.isBatch) this.#noteBatch(records.payload(), endOffset);
+      if (records.isBatch) this.#indexBatch(records.payload(), endOffset);
       endOffset += records.offsets;
       isFull = this.#keys.usedBytes >= this.#keyBytesMax;
     }
     return { endOffset, isFull, firstTombstone: this.#firstTombstone };
   }
 
-  #noteBatch(batch: Uint8Array, baseOffset: number): void {
+  #indexBatch(batch: Uint8Array, baseOffset: number): void {
     const found: number[] = [];
     let reader: BatchReader;
     try {
@@ -112,7 +112,7 @@ export class Cleaner {
         if (!reader.hasValue) this.#firstTombstone = Math.min(this.#firstTombstone, offset);
       }
     } catch (error) {
-      // ⛔ What no consumer can read replaces nothing.
+      // ⛔ A malformed batch, which no consumer can read, must not supersede any value.
       if (error instanceof RecordBatchError) return;
       throw error;
     }
@@ -122,8 +122,8 @@ export class Cleaner {
   }
 
   /**
-   * The second pass. Tombstones before the offset `purgeBefore` go. A transaction marker stays only at `lastOffset`,
-   * which no record follows. `joinsBatches`: see {@link joined}.
+   * The second pass. Removes superseded messages, and tombstones below `purgeBefore`. A transaction marker is kept only
+   * at `lastOffset`, where no record follows it. For `joinsBatches`, see {@link joined}.
    */
   clean(
     { bytes, end, firstOffset, joinsBatches, lastOffset, purgeBefore }: StoredRecords & {
@@ -140,7 +140,7 @@ export class Cleaner {
     let lastMarker: Uint8Array | null = null;
     const stays = (reader: BatchReader) => {
       if (!reader.hasKey) {
-        // From before the topic was compacted. One setting must not delete all of that.
+        // Keep messages without a key. They predate compaction, and a configuration change must not delete them all.
         keyless++;
         return true;
       }
@@ -156,7 +156,7 @@ export class Cleaner {
         lastMarker = records.payload();
         continue;
       }
-      const left = records.isBlank ? null : thin(records.payload(), { offsets, stays });
+      const left = records.isBlank ? null : filterOrKeep(records.payload(), { offsets, stays });
       hasLost ||= !records.isBlank && !left?.isWhole;
       gap += left?.start ?? offsets;
       if (left === null) continue;
@@ -184,8 +184,8 @@ export class Cleaner {
 }
 
 /**
- * Packs the messages into few batches, without compression. For the topic of cursors, where mostly one entry of a batch is
- * left: its header and its gap would take more than it does. `timestampMs`: the largest one before them.
+ * Merges the messages into a few uncompressed batches. In the offsets topic, usually one message per batch survives,
+ * and its batch header and gap record would be larger than the message. `timestampMs` is the largest earlier timestamp.
  */
 function joined({ bytes }: RecordBatch, timestampMs: number): RecordBatchBuilder {
   const out = new RecordBatchBuilder();
@@ -205,13 +205,13 @@ function joined({ bytes }: RecordBatch, timestampMs: number): RecordBatchBuilder
   return out;
 }
 
-/** Whether the current record ends a transaction. Other blanks are gaps and aborted batches. */
+/** Whether the current record is a transaction marker, as opposed to a gap or an aborted batch. */
 function isMarker({ bytes, end, isBlank, start }: RecordReader): boolean {
   return isBlank && start < end && isControlBatch(bytes, start);
 }
 
-/** A batch that can't be read stays whole. */
-function thin(
+/** Filters a batch. A malformed batch is kept whole. */
+function filterOrKeep(
   batch: Uint8Array,
   { offsets, stays }: { offsets: number; stays: (reader: BatchReader) => boolean },
 ): FilteredBatch | null {
@@ -223,7 +223,7 @@ function thin(
   }
 }
 
-/** Adds the records of a gap. ⛔ Each offset of a log is in a record. */
+/** Adds gap records. ⛔ Every offset of a log must belong to a record. */
 export function addGap(records: RecordBatchBuilder, { gap, timestampMs }: LogEnd): void {
   for (let left = gap; left > 0; left -= BATCH_MESSAGES_MAX) {
     const messages = Math.min(left, BATCH_MESSAGES_MAX);

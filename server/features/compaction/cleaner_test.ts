@@ -29,7 +29,7 @@ function logOf(batches: readonly (Uint8Array | number)[]): Uint8Array {
 function compacted(bytes: Uint8Array, purgeBefore = 0, joinsBatches = false): Uint8Array {
   const cleaner = new Cleaner();
   cleaner.begin({ keyBytesMax: Infinity, seed: 1 });
-  cleaner.note({ bytes, firstOffset: FIRST });
+  cleaner.index({ bytes, firstOffset: FIRST });
   const stored = { bytes: bytes.slice(), firstOffset: FIRST };
   const { end, records } = cleaner.clean({ ...stored, end: EMPTY_LOG, purgeBefore, joinsBatches });
   const all = new RecordBatchBuilder();
@@ -42,7 +42,7 @@ function messagesIn(bytes: Uint8Array): Message[] {
   return [...messagesOf({ bytes, firstOffset: FIRST })];
 }
 
-/** Returns how many offsets it has. */
+/** Returns the number of offsets. */
 function mustBeWellFormed(bytes: Uint8Array, old: Uint8Array): number {
   const reader = new RecordReader(bytes);
   const codecs = new Map<number, string>();
@@ -72,7 +72,7 @@ function mustBeWellFormed(bytes: Uint8Array, old: Uint8Array): number {
   return offset - FIRST;
 }
 
-Deno.test("Cleaner joins what is left of small batches, with the same messages and offsets", () => {
+Deno.test("Cleaner merges the remains of small batches, preserving messages and offsets", () => {
   const rowsOf = (i: number) => [{ key: `${i % 500}`, value: "v".repeat(40), timestampMs: i % 77 }];
   const batches = Array.from({ length: 1000 }, (_, i) => [keyedBatch(rowsOf(i)), i % 3]).flat();
   const old = logOf(batches);
@@ -80,12 +80,12 @@ Deno.test("Cleaner joins what is left of small batches, with the same messages a
   assert.deepEqual(messagesIn(joined), messagesIn(apart));
   assert.equal(mustBeWellFormed(joined, old), 1999);
   assert.ok(joined.length < apart.length / 2, `${joined.length} of ${apart.length} bytes`);
-  // No record has so many offsets.
+  // This exceeds the number of offsets that one record can have.
   const far = logOf([batches[0]!, 2 ** 20, batches[2]!]);
   assert.deepEqual(messagesIn(compacted(far, 0, true)), messagesIn(far));
 });
 
-Deno.test("Cleaner keeps exactly the newest message of each key, in plain batches of the same codec", () => {
+Deno.test("Cleaner keeps exactly the latest message of each key, in non-transactional batches of the same codec", () => {
   const row = fc.record({
     key: fc.option(fc.constantFrom("", "a", "b", "c", "d", "e"), { freq: 8 }),
     value: fc.option(fc.nat(400).map((length) => "ab".repeat(length)), { freq: 3 }),
@@ -114,7 +114,7 @@ Deno.test("Cleaner keeps exactly the newest message of each key, in plain batche
         0,
       );
       assert.equal(mustBeWellFormed(once, old), offsets);
-      // Batches that have holes already.
+      // Batches that already have offset gaps.
       const twice = compacted(once, FIRST + purged);
       assert.deepEqual(messagesIn(twice), left(FIRST + purged));
       assert.equal(mustBeWellFormed(twice, old), offsets);
@@ -123,7 +123,7 @@ Deno.test("Cleaner keeps exactly the newest message of each key, in plain batche
   );
 });
 
-Deno.test("Cleaner keeps headers, and packs long batches in every codec", () => {
+Deno.test("Cleaner keeps headers, and recompresses large batches in every codec", () => {
   const writer = new BatchWriter();
   const headers = [{ name: "from", value: new Uint8Array([1]) }, { name: "none", value: null }];
   const message = { key: new Uint8Array([1]), value: new Uint8Array(0), timestampMs: 5, headers };
@@ -140,25 +140,25 @@ Deno.test("Cleaner keeps headers, and packs long batches in every codec", () => 
   }
 });
 
-Deno.test("Cleaner lets a batch that can't be read stay, and replace nothing", () => {
+Deno.test("Cleaner keeps a malformed batch, which supersedes no value", () => {
   const broken = keyedBatch([{ key: "a", value: "new" }, { key: "b", value: "x" }]);
   broken[broken.length - 1] = 9; // its number of headers
   const old = logOf([keyedBatch([{ key: "a", value: "old" }]), broken]);
   assert.deepEqual(compacted(old), old);
 });
 
-Deno.test("Cleaner ends its first pass after the batch that fills the memory for keys", () => {
+Deno.test("Cleaner ends its first pass after the batch that fills the key map", () => {
   const batch = (from: number) =>
     keyedBatch(Array.from({ length: 10 }, (_, i) => ({ key: `${from + i}`, value: null })));
   const cleaner = new Cleaner();
   cleaner.begin({ keyBytesMax: 500, seed: 1 });
   assert.deepEqual(
-    cleaner.note({ bytes: logOf([5, batch(10), batch(20), batch(30)]), firstOffset: FIRST }),
+    cleaner.index({ bytes: logOf([5, batch(10), batch(20), batch(30)]), firstOffset: FIRST }),
     { endOffset: FIRST + 25, isFull: true, firstTombstone: FIRST + 5 },
   );
 });
 
-Deno.test("encodeValues() doesn't count the offsets of a batch that compaction has thinned", () => {
+Deno.test("encodeValues() does not count the offsets that compaction has removed from a batch", () => {
   const rows = [null, "a", null, "a"].map((key, i) => ({ key, value: `${i}` }));
   const records = { bytes: compacted(logOf([keyedBatch(rows)])), firstOffset: FIRST };
   const { count, firstOffset } = encodeValues(records, {

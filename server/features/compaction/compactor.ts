@@ -1,6 +1,6 @@
 /**
- * Compacts the partitions that this node leads: the dirtiest first, one at a time, at a limited pace. It says what the
- * others wait for.
+ * Schedules compaction for the partitions that this node leads: dirtiest first, one at a time, at a limited rate. It
+ * also reports why partitions are blocked.
  *
  * @module
  */
@@ -33,27 +33,27 @@ import { IDLE_PLAN, type Plan, planOf } from "./plan.ts";
 import { CompactionRun, type RunParts } from "./run.ts";
 import { statePlanOf } from "./state_plan.ts";
 
-/** Bytes of one read. Clients wait while the node's thread handles it. */
+/** Size of one read, in bytes. Processing it blocks the main thread. */
 const READ_BYTES = 128 * 1024;
-/** Turns of the event loop. They are longer at a busy node, so a run slows down there, and clients go first. */
+/** Number of event loop turns between reads. Turns are longer on a busy node, so compaction yields to clients. */
 const TURNS_BETWEEN_READS = 32;
-/** The least that a read counts for, since small segments cost time too. */
+/** Minimum bytes charged to the rate limit per read, because small segments also have a fixed cost. */
 const CHARGED_BYTES_MIN = 16 * 1024;
-/** After so long a run looks at the rate again, milliseconds. */
-const PAUSE_MS_MAX = 1000;
-/** After a segment of a compacted topic was sealed, the next check comes within this time, milliseconds. */
+/** Interval at which a throttled run rereads the rate limit, in milliseconds. */
+const RATE_CHECK_MS = 1000;
+/** Maximum delay of the next check after a compacted topic seals a segment, in milliseconds. */
 const AFTER_CHANGE_MS = 1000;
-/** After so many failures in a row a partition is tried at every 2^n-th check, and no rarer. */
+/** Maximum number of times a failing partition's backoff doubles. */
 const BACKOFF_FAILURES_MAX = 5;
-/** The cleaner's thread ends when it had no work for so long, milliseconds. */
+/** Idle time after which the cleaner thread stops, in milliseconds. */
 const IDLE_MS = 30_000;
-/** Number of backup cycles after which a sealed segment that isn't in the bucket is reported. */
+/** Number of backup cycles after which a sealed segment that is not uploaded is reported. */
 const UPLOAD_CYCLES_MAX = 5;
-/** Partitions that a report names. */
+/** Maximum number of partitions per list in a report. */
 const NAMED_MAX = 20;
 const SWITCHED_OFF = "log.cleaner.io.max.bytes.per.second is 0";
 
-/** What a compactor is made from. */
+/** Dependencies of {@link Compactor}. */
 export interface CompactorParts extends
   Omit<
     RunParts,
@@ -73,59 +73,59 @@ export interface CompactorParts extends
   placer: Pick<Placer, "placeNext">;
   logger: Logger;
   jobs: BackgroundJobs;
-  /** The name of its background job. */
+  /** The name of the compactor's background job. */
   jobName: string;
   startCleaner: () => CleanerThread;
-  /** The names of those that it looks after. */
+  /** Returns the names of the partitions that this compactor is responsible for. */
   partitions: () => Iterable<string>;
   /** See `NodeConfig.monitorCheckMs`. */
   everyMs: number;
-  /** How much is read; 0: nothing is compacted. */
+  /** Read rate limit. 0 disables compaction. */
   bytesPerSecond: number;
   keyBytesMax?: number | undefined;
-  /** `null`: compaction doesn't wait for the bucket. */
+  /** `null` if compaction does not wait for the backup. */
   backup: CompactionBackup | null;
   queues: CompactionQueues;
 }
 
-/** What compaction needs of the queues, whose state is in the segments that it rewrites. */
+/** The queue operations that compaction needs, because queue state is stored in the segments that it rewrites. */
 export interface CompactionQueues {
-  /** Copies the snapshot, and the lists of the segments up to this one, into the open segment. Resolves at the commit. */
+  /** Copies the queue snapshot, and the delay lists up to `lastSegment`, to the open segment. Resolves on commit. */
   carryLists(partition: string, lastSegment: number): Promise<void>;
   /** See `StatePlanView.liveBytes`. */
   liveBytesOf(partition: string): number | null;
 }
 
-/** What compaction needs of the backup, so that it takes nothing from restore points. */
+/** The backup operations that compaction needs to keep restore points complete. */
 export interface CompactionBackup {
-  /** Time between two backup cycles, milliseconds. */
+  /** Interval between backup cycles, in milliseconds. */
   readonly everyMs: number;
-  /** Resolves when the bucket has the log. */
+  /** Uploads a compacted segment. */
   readonly upload: (log: NewLogUpload) => Promise<StoredObject>;
 }
 
-/** What keeps the compacted partitions that a node leads from shrinking. */
+/** Conditions that prevent this node's compacted partitions from shrinking. */
 export interface CompactionReport {
-  /** Some of the partitions that can't be compacted now. */
+  /** A sample of the partitions whose compaction is blocked. */
   waiting: { partition: string; reason: string }[];
-  /** Some of the partitions with messages that have no key, and therefore stay. */
+  /** A sample of the partitions that have messages without a key. Compaction never removes those messages. */
   keyless: { partition: string; messages: number }[];
 }
 
-/** A node has one for the topic of cursors, and one for all others, whose runs may take hours. */
+/** Runs compactions. The offsets topic has its own instance, because runs for other topics can take hours. */
 export class Compactor {
   readonly #parts: CompactorParts;
   readonly #stop = new AbortController();
   readonly #totals = { runs: 0, failed: 0, readBytes: 0, removedBytes: 0 };
-  /** Its subjects are partitions. */
+  /** The background job. It tracks failures per partition. */
   readonly #job: BackgroundJob;
-  /** The partitions that this node led at the last check, if they are compacted or a run is due. */
+  /** Plans from the last check, for the led partitions that are compacted or have a run due. */
   #plans: ReadonlyMap<string, Plan> = new Map();
   #running: string | null = null;
   #isWorking = false;
   #cleaner: CleanerThread | null = null;
   #lastRunMs = 0;
-  /** Gives the memory of the last read back. */
+  /** Releases the buffer of the last read. */
   #release: (() => void) | undefined;
   #lastRead = { startMs: 0, bytes: 0 };
   #timer: Timer | null = null;
@@ -145,7 +145,7 @@ export class Compactor {
         () => this.#plans.values().reduce((sum, plan) => sum + plan.dirtyBytes, 0),
       ),
       walrus_compaction_blocked_partitions: gauge(
-        "Partitions that can't be compacted now, up to 20. `walrus cli check` says why.",
+        "Partitions whose compaction is blocked, up to 20. `walrus cli check` shows the reasons.",
         () => this.report.waiting.length,
       ),
     }),
@@ -155,8 +155,8 @@ export class Compactor {
     this.#parts = parts;
     this.#job = parts.jobs.register({
       name: parts.jobName,
-      impact: "partitions are not compacted, so they grow and keep overwritten and deleted values",
-      advice: 'It is retried. See "Compacted topics" in OPERATIONS.md',
+      impact: "partitions are not compacted, so they grow and retain overwritten and deleted values",
+      advice: 'It is retried automatically. See "Compacted topics" in OPERATIONS.md',
       severity: "note",
     });
   }
@@ -165,13 +165,13 @@ export class Compactor {
     this.#checkIn(this.#parts.everyMs);
   }
 
-  /** Metadata of a partition has changed: a segment may have been sealed. */
+  /** Handles a change to a partition's metadata, which may have sealed a segment. */
   partitionChanged(name: string): void {
     const partition = this.#parts.routes.partitionNow(name);
     if (partition !== undefined && isCompacted(partition.topic)) this.#checkIn(AFTER_CHANGE_MS);
   }
 
-  /** Unless a check comes earlier anyway. */
+  /** Schedules a check, unless an earlier one is already scheduled. */
   #checkIn(delayMs: number): void {
     const { clock, everyMs } = this.#parts;
     const atMs = clock.nowMs() + delayMs;
@@ -187,13 +187,13 @@ export class Compactor {
   }
 
   stop(): void {
-    this.#stop.abort(new Error("this node stops"));
+    this.#stop.abort(new Error("the node is shutting down"));
     this.#job.stop();
     this.#timer?.cancel();
     this.#closeCleaner();
   }
 
-  /** For the node's status. */
+  /** The compaction section of the node's status report. */
   get report(): CompactionReport {
     const { partitions } = this.#parts.metadata.state;
     const waiting: CompactionReport["waiting"] = [], keyless: CompactionReport["keyless"] = [];
@@ -228,7 +228,7 @@ export class Compactor {
     if (!this.#isWorking && clock.nowMs() - this.#lastRunMs > IDLE_MS) this.#closeCleaner();
   }
 
-  /** `null`: this node doesn't lead it, or it isn't compacted and has no old state of queues to remove. */
+  /** Returns `null` if this node is not the leader, or the topic is not compacted and has no obsolete queue state. */
   #planOf(name: string): Plan | null {
     const { clock, queues, routes } = this.#parts;
     const partition = routes.partitionNow(name), led = routes.segments.led(name);
@@ -252,7 +252,7 @@ export class Compactor {
     return isBackedUp(topic) ? this.#parts.backup : null;
   }
 
-  /** Ends a run in metadata that nobody works on, so that the nodes delete the log that it has begun. */
+  /** Ends an abandoned run in metadata, so that the nodes delete its partial segment. */
   #maybeWithdraw(name: string): void {
     const { metadata, nodeEpoch, routes } = this.#parts;
     const partition = routes.partitionNow(name);
@@ -261,12 +261,13 @@ export class Compactor {
     const isLeft = routes.segments.led(name) !== undefined && !this.#isRunOnOtherNode(partition);
     if (rewrite.nodeEpoch !== nodeEpoch && !isLeft) return;
     const names = { partition: name, topicEpoch, generation };
-    metadata.propose({ kind: "endCompaction", ...names, result: null }).catch(() => {}); // the next check tries again
+    // After a failure, the next check retries.
+    metadata.propose({ kind: "endCompaction", ...names, result: null }).catch(() => {});
   }
 
   /**
-   * A topic with one partition gets another leader with each segment. If each of them began anew, a topic that is written
-   * quickly would never be compacted.
+   * Whether another live node is compacting the partition. A single-partition topic changes leaders with each segment.
+   * If every new leader restarted the run, a busy topic would never be compacted.
    */
   #isRunOnOtherNode({ compaction: { rewrite } }: PartitionInfo): boolean {
     const { liveness, metadata, nodeId } = this.#parts;
@@ -296,13 +297,13 @@ export class Compactor {
     const { clock, keyBytesMax = shareBytes("compaction"), logger, routes, startCleaner } =
       this.#parts;
     const { name } = partition;
-    // Copying the lists of queues may fill the segment that is open now.
+    // Look up the open segment on each use, because copying the delay lists may roll it over.
     const first = routes.segments.led(name)!, led = () => routes.segments.led(name) ?? first;
     const startMs = clock.nowMs();
     let removedBytes = 0;
     this.#running = name;
     const compact = async () => {
-      this.#othersFor(partition); // before all the reading
+      this.#othersFor(partition); // Fail before reading if too few nodes are available.
       const parts = {
         ...this.#parts,
         keyBytesMax,
@@ -325,10 +326,10 @@ export class Compactor {
       await new CompactionRun(parts, partition, plan).run();
       this.#totals.runs++;
       const ms = Math.round(clock.nowMs() - startMs);
-      logger.log("debug", "a partition was compacted", { partition: name, removedBytes, ms });
+      logger.log("debug", "compacted a partition", { partition: name, removedBytes, ms });
     };
     await this.#job.track(compact(), name).catch(() => {
-      // It may be what has failed.
+      // Restart the cleaner thread, which may have caused the failure.
       this.#closeCleaner();
       if (!this.#stop.signal.aborted) this.#totals.failed++;
     });
@@ -338,7 +339,7 @@ export class Compactor {
     if (!this.#stop.signal.aborted) this.#maybeWithdraw(name);
   }
 
-  /** @throws {UnavailableError} if too few nodes could hold a new log. */
+  /** Returns the other replicas for a compacted segment. @throws {UnavailableError} if too few are available. */
   #othersFor(partition: PartitionInfo): number[] {
     const { liveness, metadata, nodeId, placer } = this.#parts;
     const available = liveness.availableNodes();
@@ -350,7 +351,7 @@ export class Compactor {
       return nodes.filter((id) => id !== nodeId);
     }
     throw new UnavailableError(
-      `${needed} nodes must take a new log, node ${nodeId} among them; available: ${
+      `a compacted segment needs ${needed} nodes, including node ${nodeId}; available: ${
         available.join(", ")
       }`,
     );
@@ -378,13 +379,13 @@ export class Compactor {
     });
     const records = { bytes, firstOffset: firstOffset! };
     this.#release = release;
-    if (count === 0) throw new UnavailableError(`offset ${from} is not decided`);
+    if (count === 0) throw new UnavailableError(`offset ${from} is not stable yet`);
     this.#totals.readBytes += bytes.length;
     this.#lastRead = { startMs, bytes: Math.max(bytes.length, CHARGED_BYTES_MIN) };
     return records.firstOffset > offset ? gapOf(offset, records.firstOffset) : records;
   }
 
-  /** Resolves with the time at which the read was due. An administrator may change the rate meanwhile. */
+  /** Waits for the rate limit, which may change meanwhile. Returns the time at which the read was due. */
   async #untilNextRead(): Promise<number> {
     for (const { bytes, startMs } = this.#lastRead;;) {
       const { bytesPerSecond, clock } = this.#parts;
@@ -392,8 +393,8 @@ export class Compactor {
       this.#job.progressed();
       const nowMs = clock.nowMs();
       const leftMs = Math.max(0, startMs + bytes / bytesPerSecond * 1000 - nowMs);
-      if (leftMs > 0) await sleep(clock, Math.min(leftMs, PAUSE_MS_MAX), this.#stop.signal);
-      if (leftMs <= PAUSE_MS_MAX) return nowMs + leftMs;
+      if (leftMs > 0) await sleep(clock, Math.min(leftMs, RATE_CHECK_MS), this.#stop.signal);
+      if (leftMs <= RATE_CHECK_MS) return nowMs + leftMs;
     }
   }
 
@@ -408,19 +409,19 @@ export class Compactor {
   }
 }
 
-/** Stands for messages that a client has trimmed. */
+/** Returns gap records in place of messages below the log start offset. */
 function gapOf(firstOffset: number, end: number): StoredRecords {
   const records = new RecordBatchBuilder(0);
   addGap(records, { gap: end - firstOffset, timestampMs: -1 });
   return { bytes: records.bytes, firstOffset };
 }
 
-/** What a disk must have free for compaction to go on, bytes. Clients need the room more. */
+/** Minimum free disk space for compaction, in bytes. The remaining space is reserved for appends. */
 const FREE_SPACE_BYTES_MIN = 256 * 1024 * 1024;
-/** The same for the topic of cursors. Its new logs are short, and without them it would take the rest of the disk. */
+/** Minimum for the offsets topic. Its compacted segments are small, and without compaction it would fill the disk. */
 const INTERNAL_FREE_SPACE_BYTES_MIN = 8 * 1024 * 1024;
 
-/** @throws {UnavailableError} if the node's disk has too little room for more of a new log. */
+/** @throws {UnavailableError} if the node has too little free disk space to continue compacting. */
 export function mustHaveSpaceToCompact(
   partition: string,
   { freeBytes, nodeId }: { nodeId: number; freeBytes: number },

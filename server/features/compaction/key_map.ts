@@ -1,12 +1,12 @@
 /**
- * The newest offset of each key, in a hash table of typed arrays: its memory is known to the byte, and millions of keys
- * are no work for the garbage collector.
+ * Maps each key to its latest offset. The hash table uses typed arrays, so its size is known exactly, and millions
+ * of keys add no garbage collection load.
  *
- * ⛔ Keys are compared byte for byte. If a hash stood for them, a collision would delete a message.
+ * ⛔ Keys are compared byte for byte. If only hashes were compared, a collision would delete a message.
  *
- * | bytes | an entry |
- * | ----- | -------- |
- * | 8 | offset, a float |
+ * | bytes | entry field |
+ * | ----- | ----------- |
+ * | 8 | offset, as a float64 |
  * | 4 | length of the key |
  * | n | the key |
  *
@@ -20,17 +20,17 @@ const KEY_AT = 12;
 const SLOT_BYTES = 4;
 const SLOTS_MIN = 64;
 
-/** Keys are `bytes[start, end)`. */
+/** An open-addressing hash table. Methods take the key as `bytes[start, end)`. */
 export class KeyMap {
   readonly #seed: number;
-  /** Where an entry begins; 0: the slot is empty. At most half of them are used. */
+  /** Position of each slot's entry, or 0 for an empty slot. The load factor is at most 0.5. */
   #slots = new Uint32Array(SLOTS_MIN);
   #entries = new Uint8Array(SLOTS_MIN * KEY_AT);
   #view = new DataView(this.#entries.buffer);
   #end = 1;
   #size = 0;
 
-  /** @param seed Random, so that clients can't choose keys that share a slot. */
+  /** @param seed A random hash seed, which prevents clients from choosing colliding keys. */
   constructor(seed: number) {
     this.#seed = seed;
   }
@@ -40,12 +40,12 @@ export class KeyMap {
     return this.#size;
   }
 
-  /** What the keys take: 20 to 28 bytes each, and their own length. */
+  /** Memory in use: 20 to 28 bytes per key, plus the key's length. */
   get usedBytes(): number {
     return this.#end + SLOT_BYTES * this.#slots.length;
   }
 
-  /** Returns −1 for a key that isn't there. */
+  /** Returns the key's offset, or −1 if the key is absent. */
   get(bytes: Uint8Array, start: number, end: number): number {
     const at = this.#slots[this.#slotOf(bytes, start, end)]!;
     return at === 0 ? -1 : this.#view.getFloat64(at, true);
@@ -58,7 +58,7 @@ export class KeyMap {
     if (2 * this.#size > this.#slots.length) this.#growSlots();
   }
 
-  /** All keys as views, with their offsets. Keys may be set meanwhile. */
+  /** Iterates over keys (as views) and offsets. The map may be modified during the iteration. */
   *entries(): Generator<[Uint8Array, number], void, undefined> {
     for (let at = 1; at < this.#end;) {
       const end = at + KEY_AT + this.#view.getUint32(at + LENGTH_AT, true);
@@ -67,7 +67,7 @@ export class KeyMap {
     }
   }
 
-  /** The slot that has the key, or would get it. */
+  /** Returns the slot that contains the key, or the empty slot where it would be inserted. */
   #slotOf(bytes: Uint8Array, start: number, end: number): number {
     const slots = this.#slots, entries = this.#entries, mask = slots.length - 1;
     let hash = this.#seed;
@@ -89,7 +89,7 @@ export class KeyMap {
     const at = asU32(this.#end);
     this.#end += KEY_AT + end - start;
     if (this.#end > this.#entries.length) {
-      // The system provides a page when it is first written.
+      // Doubling is cheap, because the operating system allocates pages on first write.
       const grown = new Uint8Array(2 * this.#end);
       grown.set(this.#entries.subarray(0, at));
       this.#entries = grown;

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { KeyMap } from "./key_map.ts";
 
-Deno.test("KeyMap has what a Map has, also for keys that begin like others", () => {
+Deno.test("KeyMap behaves like a Map, including for keys that are prefixes of others", () => {
   const key = fc.uint8Array({ maxLength: 5, max: 3 });
   const writes = fc.array(fc.tuple(key, fc.maxSafeNat()), { size: "max", maxLength: 400 });
   fc.assert(
@@ -23,7 +23,7 @@ Deno.test("KeyMap has what a Map has, also for keys that begin like others", () 
   );
 });
 
-Deno.test("KeyMap takes 20 to 28 bytes for a key, besides its length", () => {
+Deno.test("KeyMap uses 20 to 28 bytes per key, plus the key's length", () => {
   const keys = new KeyMap(1), key = new Uint8Array(16);
   for (let count = 1; count <= 5000; count++) {
     new DataView(key.buffer).setUint32(0, count);

@@ -1,11 +1,11 @@
 /**
- * Compaction: keeps the newest message of each key, and removes the others (spec/DESIGN.md, "Compaction").
+ * Log compaction: retains the latest message for each key, and removes the rest (docs/internals/compaction.md).
  *
- * - `compactor.ts` looks for work among the partitions that this node leads; `plan.ts` says what is to be done.
- * - `run.ts` does it for one partition. It writes `new_log.ts` beside the old ones, and metadata swaps it in.
- * - `cleaner.ts` has the work on bytes, for a thread of its own, and `key_map.ts` its memory.
+ * - `compactor.ts` schedules the partitions that this node leads, and `plan.ts` plans each run.
+ * - `run.ts` compacts one partition. It writes compacted segments (`new_log.ts`), and swaps them in through metadata.
+ * - `cleaner.ts` filters the records on a worker thread, using the offsets in `key_map.ts`.
  *
- * Uses metadata, messages, partitions, replication, repair and placement.
+ * Uses `server/{metadata,records,partitions,replication}`, `cluster/repair` and `cluster/placement`.
  *
  * @module
  */

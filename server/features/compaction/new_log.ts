@@ -1,5 +1,5 @@
 /**
- * A log that compaction writes beside the old ones, and its copies on other nodes.
+ * Writes a compacted segment alongside the originals, and replicates it to other nodes.
  *
  * @module
  */
@@ -14,27 +14,27 @@ import {
   type SegmentTarget,
 } from "../../replication/mod.ts";
 
-/** Other nodes copy what is new after so many bytes, so that they share the pace of the run. */
+/** Number of bytes after which new data is replicated, so that replication follows the run's rate limit. */
 const COPIED_BYTES = 2 * 1024 * 1024;
 
-/** What a new log needs of its node. */
+/** Dependencies of {@link NewLog}. */
 export interface NewLogParts {
   nodeId: number;
   store: LogStore;
   link: Pick<ReplicaCalls, "complete" | "digest">;
-  /** Rejects if this node's disk has too little room for more. */
+  /** Rejects if this node has too little free disk space. */
   mustHaveCapacity: (partition: string) => Promise<void>;
 }
 
-/** ⛔ Create it only when metadata has given its generation to this node. */
+/** The log of a compacted segment. ⛔ Create it only after metadata has assigned its generation to this node. */
 export class NewLog {
   readonly #parts: NewLogParts;
   readonly #target: SegmentTarget;
   readonly #log: Log;
   readonly #copiesNeeded: number;
-  /** The nodes that have followed so far. */
+  /** The other replicas that have not failed. */
   #others: readonly number[];
-  /** Why the last one of them has dropped out. */
+  /** The error of the last replica that failed. */
   #failure = "too few nodes are available";
   #uncopiedBytes = 0;
 
@@ -54,12 +54,12 @@ export class NewLog {
     this.#log = openSegmentLog(parts.store, target, topic.durability);
   }
 
-  /** Payload bytes so far. */
+  /** Payload bytes written so far. */
   get bytes(): number {
     return this.#log.payloadBytes;
   }
 
-  /** Offsets so far. */
+  /** Number of offsets written so far. */
   get count(): number {
     return this.#log.endOffset;
   }
@@ -72,15 +72,15 @@ export class NewLog {
     if (this.#uncopiedBytes >= COPIED_BYTES) await this.#copy();
   }
 
-  /** ⛔ Returns the nodes that hold all of it, synced, and equal to this node's. @throws if they are too few. */
+  /** ⛔ Returns the nodes whose copy is complete, synced and equal to the local one. @throws if there are too few. */
   async finish(): Promise<number[]> {
     const { link, nodeId } = this.#parts;
     await this.#copy();
     const own = await link.digest(nodeId, this.#target);
-    if (own.length !== this.#log.endPosition) throw new Error("the new log was deleted here");
-    await this.#askOthers(async (node) => {
+    if (own.length !== this.#log.endPosition) throw new Error("the compacted segment was deleted");
+    await this.#callOthers(async (node) => {
       const copy = await link.digest(node, this.#target);
-      if (!isSameDigest(own, copy)) throw new Error("its copy differs");
+      if (!isSameDigest(own, copy)) throw new Error("digest mismatch");
     });
     return [nodeId, ...this.#others];
   }
@@ -89,15 +89,15 @@ export class NewLog {
     const { link, nodeId } = this.#parts;
     const source = { from: nodeId, end: this.#log.endPosition };
     this.#uncopiedBytes = 0;
-    return this.#askOthers((node) => link.complete(node, this.#target, source));
+    return this.#callOthers((node) => link.complete(node, this.#target, source));
   }
 
-  /** A node that fails drops out. A repair gives it the log later. */
-  async #askOthers(ask: (node: number) => Promise<void>): Promise<void> {
+  /** Calls each other replica, and drops those that fail. Repair restores the replication factor later. */
+  async #callOthers(ask: (node: number) => Promise<void>): Promise<void> {
     const answers = await Promise.all(
       this.#others.map((node) =>
         ask(node).then(() => [node], (error) => {
-          this.#failure = `node ${node} has no copy of the new log: ${error.message}`;
+          this.#failure = `failed to copy the compacted segment to node ${node}: ${error.message}`;
           return [];
         })
       ),

@@ -1,5 +1,5 @@
 /**
- * Decides whether a partition is to be compacted, how far, and which segments are joined. Pure.
+ * Decides whether to compact a partition, up to which offset, and which segments to merge. Pure.
  *
  * @module
  */
@@ -15,54 +15,54 @@ import {
   TOPIC_SETTINGS,
 } from "../../metadata/mod.ts";
 
-/** Segments that one log replaces. The command names each of them. */
+/** Maximum number of segments merged into one. The metadata command lists each of them. */
 const JOINED_MAX = 1000;
-/** The most offsets that compaction joins in one log, or an import writes to one. Their gap records take 64 KiB. */
+/** Maximum number of offsets in a merged or imported segment. Gap records for that many offsets use 64 KiB. */
 export const LOG_OFFSETS_MAX: number = 2 ** 31;
 
-/** What the leader of the partition knows besides metadata. */
+/** The partition leader's state that is not in metadata. */
 export interface PlanView {
-  /** The earliest date that it may be, milliseconds since 1970. */
+  /** The earliest plausible wall-clock time, in Unix milliseconds. */
   readonly wallMs: number;
-  /** The offset before which readers of committed messages may read. */
+  /** The offset up to which `read_committed` consumers can read. */
   readonly lastStableOffset: number;
   /** The offset after the last committed record. It exceeds `lastStableOffset` while a transaction is open. */
   readonly highWatermark: number;
-  /** Only if the partition is backed up: a sealed segment usually reaches the bucket within this time, milliseconds. */
+  /** Normal maximum delay before a sealed segment is uploaded, in milliseconds. Set only if the topic is backed up. */
   readonly uploadDelayMs?: number | undefined;
 }
 
-/** What a run would do. */
+/** The plan for one compaction run. */
 export interface Plan {
   /** The first pass reads the messages from `CompactionInfo.cleanedBefore` up to this offset. */
   readonly readBefore: number;
   /** The second pass rewrites the segments before this offset. */
   readonly cleanBefore: number;
-  /** Tombstones before this offset go. */
+  /** Tombstones below this offset are removed. */
   readonly purgeBefore: number;
-  /** ⛔ The last offset that consumers can read. The run keeps its record, also a tombstone or a transaction marker. */
+  /** ⛔ The last offset that consumers can read. Its record is kept, even a tombstone or a transaction marker. */
   readonly lastOffset: number;
-  /** Bytes of sealed segments that no run has cleaned. */
+  /** Size of the sealed segments that have not been cleaned, in bytes. */
   readonly dirtyBytes: number;
-  /** Their share of what the run would rewrite. */
+  /** The dirty fraction of the bytes that the run would rewrite. */
   readonly dirtyRatio: number;
   readonly isDue: boolean;
-  /** Whether an open transaction keeps sealed segments from being compacted. */
+  /** Whether an open transaction blocks the compaction of sealed segments. */
   readonly isHeldBack: boolean;
-  /** Whether a segment that is overdue for the bucket does so. */
+  /** Whether an overdue upload blocks the compaction of sealed segments. */
   readonly isWaitingForBackup: boolean;
-  /** Only in a run of `state_plan.ts`, which compares no keys. */
+  /** Set only for a run that removes queue state (`state_plan.ts`) and compares no keys. */
   readonly stateOnly?: {
-    /** The segments to rewrite, oldest first. Those of one group are adjacent, and may be joined. */
+    /** The segments to rewrite, oldest first. Those in one group are adjacent and may be merged. */
     readonly groups: readonly (readonly SegmentInfo[])[];
-    /** The queues' state moves from the segments up to this one into the open one. */
+    /** Queue state in the segments up to this number is copied to the open segment. */
     readonly lastSegment: number;
-    /** Whether to seal the open segment then, so that metadata drops the segments that had only state. */
+    /** Whether to seal the open segment afterwards, so that metadata drops the segments that contained only state. */
     readonly mustSeal: boolean;
   };
 }
 
-/** The plan of a partition that has nothing to do. */
+/** The plan for a partition that needs no compaction. */
 export const IDLE_PLAN: Plan = {
   readBefore: 0,
   cleanBefore: 0,
@@ -75,7 +75,7 @@ export const IDLE_PLAN: Plan = {
   isWaitingForBackup: false,
 };
 
-/** Plans the next run of a partition of a compacted topic. */
+/** Plans the next compaction run for a partition of a compacted topic. */
 export function planOf(partition: PartitionInfo, view: PlanView): Plan {
   const { lastStableOffset, uploadDelayMs, wallMs } = view;
   const { compaction, topic } = partition;
@@ -89,14 +89,14 @@ export function planOf(partition: PartitionInfo, view: PlanView): Plan {
   const oldBefore = lastOld === undefined ? 0 : endOf(lastOld);
   const readBefore = readableEndOf(partition, view, oldBefore);
   const unstored = firstUnstoredOf(partition, view);
-  // ⛔ The last offset that can be read never becomes a gap. A client would stand before it, and never reach the end.
+  // ⛔ The last readable offset must not become a gap. A consumer would stop before it and never reach the end.
   const lastOffset = lastStableOffset - 1;
   const cleanableEnd = cleanableEndOf(partition, view, oldBefore);
   const cleanable = sealed.filter((segment) => endOf(segment) <= cleanableEnd);
   const cleanBefore = cleanable.length === 0 ? 0 : endOf(cleanable.at(-1)!);
   const isDirty = (segment: SegmentInfo) => endOf(segment) > compaction.cleanedBefore;
   const dirtyRatio = bytesOf(cleanable.filter(isDirty)) / Math.max(1, bytesOf(cleanable));
-  // ⛔ The date belongs to the offset, and is that of the first run that came beyond it. Until then older values were there.
+  // ⛔ A tombstone's age counts from the first run that cleaned past it, because older values existed until then.
   const dates = compaction.tombstones.filter(({ before }) => before <= cleanBefore)
     .map(({ before, ms }) => ({ before: Math.min(before, lastOffset), ms }));
   const purgeBefore = dates.findLast(({ ms }) => isOlder(ms, tombstoneMs))?.before ?? 0;
@@ -105,7 +105,7 @@ export function planOf(partition: PartitionInfo, view: PlanView): Plan {
     endOf(segment) >
       (endOf(segment) <= cleanBefore ? compaction.cleanedBefore : compaction.readBefore);
   const isDue = (dirtyRatio > 0 && dirtyRatio >= dirtyRatioMin) || sealed.some(isLate) ||
-    // A run for tombstones alone reads the whole partition, so it waits until it has more of them to remove.
+    // A run only for tombstones reads the whole partition, so wait twice as long to remove more of them at once.
     dates.some(({ before, ms }) =>
       before > compaction.purgedBefore && isOlder(ms, 2 * tombstoneMs)
     );
@@ -116,7 +116,7 @@ export function planOf(partition: PartitionInfo, view: PlanView): Plan {
     lastOffset,
     dirtyBytes: bytesOf(sealed.filter(isDirty)),
     dirtyRatio,
-    // A topic that has become compacted waits until its ranges are unfolded.
+    // A topic that was switched to compaction waits until its ranges are unfolded.
     isDue: isDue && cleanBefore > sealed[0]!.baseOffset && !sealed.some(isFolded),
     isHeldBack: lastStableOffset < openSegmentOf(partition).baseOffset,
     isWaitingForBackup: unstored !== undefined && isOlder(unstored.sealedMs, uploadDelayMs!),
@@ -131,35 +131,35 @@ function firstUnstoredOf(
   return segments.find((each) => each.count !== null && each.stored === null && !isHole(each));
 }
 
-/** The offset before which a run may read messages; at most `endMax`. */
+/** Returns the exclusive end offset of the first pass, at most `endMax`. */
 function readableEndOf(partition: PartitionInfo, view: PlanView, endMax: number): number {
   const { lastStableOffset } = view;
-  // ⛔ An undecided message must not replace a value: if its transaction is aborted, the key is gone.
+  // ⛔ Compact only below the last stable offset. Otherwise an aborted message could replace the key's last value.
   const stableBefore = Math.min(lastStableOffset, openSegmentOf(partition).baseOffset);
-  // ⛔ B1. A message that the bucket lacks replaces nothing. A restore point that ends before it would lack the key.
+  // ⛔ B1. Only uploaded messages supersede others. Otherwise a restore point that ends earlier would lose the key.
   const unstored = firstUnstoredOf(partition, view);
   const storedBefore = unstored?.baseOffset ?? Infinity;
   return Math.min(stableBefore, storedBefore, endMax);
 }
 
-/** The offset before which a run may rewrite segments; at most `endMax`. */
+/** Returns the exclusive end offset up to which a run may rewrite segments, at most `endMax`. */
 export function cleanableEndOf(partition: PartitionInfo, view: PlanView, endMax: number): number {
   const { highWatermark, lastStableOffset } = view, lastOffset = lastStableOffset - 1;
   const readBefore = readableEndOf(partition, view, endMax);
-  // Before an open transaction, the last offset may hold an aborted record, which a new log can't keep. Its segment waits.
+  // Before an open transaction, the last offset may be an aborted record, which cannot be kept. Skip its segment.
   return Math.min(readBefore, lastStableOffset < highWatermark ? lastOffset : lastStableOffset);
 }
 
-/** A log that is being written. */
+/** A compacted segment that is being written. */
 export interface JoinedSegments {
-  /** What it replaces so far. */
+  /** The segments merged into it so far. */
   readonly segments: readonly SegmentInfo[];
   readonly bytes: number;
 }
 
 /**
- * Whether the log takes the next segment, too. It gets at most one and a half times `segmentBytes`, besides a segment
- * that was longer before.
+ * Whether the next segment may be merged in. The result is at most 1.5 times `segmentBytes`, unless an input segment
+ * was already larger.
  */
 export function mayJoin(
   { bytes, segments }: JoinedSegments,
@@ -169,13 +169,13 @@ export function mayJoin(
   if (segments.length >= JOINED_MAX || isHole(next)) return false;
   if (endOf(next) - segments[0]!.baseOffset > LOG_OFFSETS_MAX) return false;
   if (bytes >= segmentBytes / 2 && bytes + next.bytes! > segmentBytes) return false;
-  // A log has the date of its last segment. If each run joined newer ones, the retention would never delete it.
+  // A merged segment has the seal time of its last input. Merging newer ones in each run would defeat retention.
   const { ms } = retentionOf(partition.topic);
   const periodOf = ({ sealedMs }: SegmentInfo) => ms === null ? 0 : Math.floor(2 * sealedMs / ms);
   return periodOf(segments[0]!) === periodOf(next);
 }
 
-/** The offset after a sealed segment. */
+/** Returns the end offset of a sealed segment. */
 export function endOf({ baseOffset, count }: SegmentInfo): number {
   return baseOffset + count!;
 }

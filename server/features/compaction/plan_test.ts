@@ -17,7 +17,7 @@ function partitionWith(
   return partition;
 }
 
-Deno.test("planOf() ends before what is undecided, too young, or the last before an open transaction", () => {
+Deno.test("planOf() excludes unstable and recent messages, and the last offset before an open transaction", () => {
   const ends = (lastStableOffset: number, settings: SettingValues = {}) => {
     const plan = planOf(partitionWith(settings), {
       lastStableOffset,
@@ -33,7 +33,7 @@ Deno.test("planOf() ends before what is undecided, too young, or the last before
   assert.deepEqual(ends(41, { "min.compaction.lag.ms": "3000" }), [20, 20, false]);
 });
 
-Deno.test("planOf() is due by the ratio, by the longest lag, and for old tombstones", () => {
+Deno.test("planOf() is triggered by the dirty ratio, the maximum lag, and expired tombstones", () => {
   const isDue = (settings: SettingValues, known: Partial<CompactionInfo>, lastStableOffset = 41) =>
     planOf(partitionWith(settings, known), { lastStableOffset, highWatermark: 41, wallMs: 5000 })
       .isDue;
@@ -42,7 +42,7 @@ Deno.test("planOf() is due by the ratio, by the longest lag, and for old tombsto
   assert.ok(!isDue({ "min.cleanable.dirty.ratio": "0" }, { cleanedBefore: 40 }));
   assert.ok(isDue({ "max.compaction.lag.ms": "1000" }, { cleanedBefore: 30 }));
   assert.ok(!isDue({ "max.compaction.lag.ms": "1001" }, { cleanedBefore: 30 }));
-  // Before an open transaction the last segment stays, and its messages replace others once.
+  // Before an open transaction, the last segment is not rewritten, and its messages supersede others only once.
   assert.ok(isDue({ "max.compaction.lag.ms": "1000" }, { cleanedBefore: 30, readBefore: 30 }, 40));
   assert.ok(!isDue({ "max.compaction.lag.ms": "1000" }, { cleanedBefore: 30, readBefore: 40 }, 40));
   const clean = { cleanedBefore: 40, tombstones: [{ before: 40, ms: 4000 }] };
@@ -50,7 +50,7 @@ Deno.test("planOf() is due by the ratio, by the longest lag, and for old tombsto
   assert.ok(!isDue({ "delete.retention.ms": "501" }, clean));
 });
 
-Deno.test("planOf() lets tombstones go by the date of their run, and not if that is unknown", () => {
+Deno.test("planOf() expires tombstones by the time of their run, and keeps them if that is unknown", () => {
   const tombstones = [{ before: 10, ms: 0 }, { before: 20, ms: 3000 }, { before: 30, ms: 4000 }];
   const partition = partitionWith({ "delete.retention.ms": "1000" }, { tombstones });
   const purged = [3999, 4000, 5000].map((wallMs) =>
@@ -59,7 +59,7 @@ Deno.test("planOf() lets tombstones go by the date of their run, and not if that
   assert.deepEqual(purged.map(({ purgeBefore }) => purgeBefore), [0, 20, 30]);
 });
 
-Deno.test("planOf() cleans the last segment of a quiet partition, and keeps its last offset", () => {
+Deno.test("planOf() cleans the last segment of an idle partition, and keeps its last offset", () => {
   const plan = (known: Partial<CompactionInfo>, end = 40) =>
     planOf(partitionWith({ "delete.retention.ms": "500" }, known), {
       lastStableOffset: end,
@@ -75,7 +75,7 @@ Deno.test("planOf() cleans the last segment of a quiet partition, and keeps its 
   assert.deepEqual([plan(purged, 41).isDue, plan(purged, 41).purgeBefore], [true, 40]);
 });
 
-Deno.test("mayJoin() joins short logs, and only of one period if the retention deletes by age", () => {
+Deno.test("mayJoin() merges small segments, and only within one period under time-based retention", () => {
   const joins = (bytes: number, next: number, settings: SettingValues = {}) => {
     const partition = partitionWith(settings);
     const { segments } = partition;
@@ -87,7 +87,7 @@ Deno.test("mayJoin() joins short logs, and only of one period if the retention d
   assert.deepEqual([joins(0, 1, both), joins(0, 2, both)], [true, false]);
 });
 
-Deno.test("mayJoin() joins at most 2^31 offsets", () => {
+Deno.test("mayJoin() merges at most 2^31 offsets", () => {
   const partition = partitionWith({});
   const [first, second] = partition.segments;
   const joins = (count: number) =>

@@ -1,6 +1,6 @@
 /**
- * One run of compaction for one partition: reads the keys of what is new, then replaces the segments from the first one
- * on. It may end at any moment: each swap leaves a partition that is right.
+ * One compaction run for one partition. It indexes the keys of the dirty section, and then replaces the segments oldest
+ * first. A run can stop at any point, because each swap leaves the partition consistent.
  *
  * @module
  */
@@ -24,47 +24,47 @@ import { addGap, type Cleaned, type CleanerThread, EMPTY_LOG, type LogEnd } from
 import { NewLog, type NewLogParts } from "./new_log.ts";
 import { endOf, mayJoin, type Plan } from "./plan.ts";
 
-/** What a run needs of its node. */
+/** Dependencies of {@link CompactionRun}. */
 export interface RunParts extends NewLogParts {
   nodeEpoch: string;
   metadata: Pick<Metadata, "propose" | "state">;
   clock: Clock;
   random: Random;
   cleaner: CleanerThread;
-  /** The node's limit of a segment. */
+  /** The node's default maximum segment size. */
   segmentBytes: number;
-  /** Memory for keys. */
+  /** Memory limit for the key map, in bytes. */
   keyBytesMax: number;
   /**
-   * Reads some records of a sealed segment, from the one with that offset of the partition up to `end`, at the pace of
-   * compaction. What isn't a committed message is a blank. The bytes are valid until the next call.
+   * Reads the next records of a sealed segment between two partition offsets, at the compaction rate limit. Anything
+   * other than a committed message is returned as a gap record. The bytes are valid until the next call.
    */
   read: (range: { offset: number; end: number }) => Promise<StoredRecords>;
-  /** Resolves when the open segment knows the partition's producers. */
+  /** Copies the producer and queue state to the open segment. */
   carryOver: () => Promise<void>;
-  /** Resolves when the queues use no list of delayed messages in the segments up to this one any more. */
+  /** Resolves when no queue uses a delay list in the segments up to `lastSegment`. */
   carryLists: (lastSegment: number) => Promise<void>;
   /** Seals the open segment. */
   seal: () => Promise<void>;
-  /** The other nodes that a new log should be on. */
+  /** Returns the other replica nodes for a compacted segment. */
   others: () => readonly number[];
-  /** Resolves when the bucket has a new log; `null`: the partition is compacted without the backup. */
+  /** Uploads a compacted segment. Resolves to `null` if the partition's compaction does not wait for the backup. */
   upload: (log: Omit<NewLogUpload, "bytesPerSecond">) => Promise<StoredObject | null>;
-  /** Called after each swap, with the bytes by which the partition has become shorter. */
+  /** Called after each swap, with the number of bytes reclaimed. */
   onSwapped: (removedBytes: number) => void;
 }
 
-/** See the top of this file. */
+/** Executes one compaction plan. `Compactor` creates an instance for each run. */
 export class CompactionRun {
   readonly #parts: RunParts;
   readonly #partition: PartitionInfo;
   readonly #plan: Plan;
-  /** The sealed segments as they were planned. If one has changed since, its swap is refused. */
+  /** The sealed segments at planning time. Metadata rejects the swap of a segment that has changed since. */
   readonly #segments: readonly SegmentInfo[];
   readonly #cleanedBefore: number;
-  /** The last one that this run was given, or the partition's before the run. */
+  /** The last generation assigned to this run. Initially the partition's generation. */
   #generation: number;
-  /** The segment that a log of this generation may replace; `null`: none. */
+  /** The segment for which the current generation is reserved, or `null` if there is none. */
   #begunFor: SegmentInfo | null = null;
   #carriedOver = 0;
   #keyless = 0;
@@ -78,20 +78,20 @@ export class CompactionRun {
     this.#generation = partition.compaction.generation;
   }
 
-  /** Rejects if it is given up. Then metadata may still say that it is in progress. */
+  /** Runs the compaction. After a failure, metadata may still show the run as in progress. */
   async run(): Promise<void> {
     const { cleanBefore, purgeBefore, stateOnly } = this.#plan;
     await this.#carryLists();
     await this.#carryOver();
     if (stateOnly !== undefined) return await this.#removeState(stateOnly);
-    // From now on other nodes leave the partition to this one, also if they get to lead it.
+    // Reserve the partition, so that other nodes do not compact it even if they become its leader.
     await this.#begin(this.#segments[0]!);
-    const { endOffset: readBefore, firstTombstone } = await this.#noteKeys();
+    const { endOffset: readBefore, firstTombstone } = await this.#indexKeys();
     const cleanedBefore = Math.min(cleanBefore, readBefore);
     const end = Math.max(cleanedBefore, purgeBefore);
     const left = this.#segments.filter((s) => s.baseOffset < end && endOf(s) <= cleanBefore);
-    // ⛔ From the oldest on, one after the other, and none is left out. Otherwise a value stays whose tombstone goes, or an
-    // aborted message whose marker goes.
+    // ⛔ Clean the segments sequentially, oldest first, without skipping any. Otherwise a value could outlive its
+    // tombstone, or an aborted message its marker.
     while (left.length > 0) left.splice(0, await this.#cleanFirst(left));
     await this.#parts.metadata.propose({
       kind: "endCompaction",
@@ -107,7 +107,7 @@ export class CompactionRun {
     });
   }
 
-  /** The cleaner knows no keys, so it keeps each committed message. */
+  /** Rewrites segments without their queue state. The key map is empty, so every committed message is kept. */
   async #removeState({ groups, mustSeal }: NonNullable<Plan["stateOnly"]>): Promise<void> {
     const { cleaner, keyBytesMax, random, seal } = this.#parts;
     const generation = this.#generation;
@@ -121,7 +121,7 @@ export class CompactionRun {
     if (mustSeal) await seal();
   }
 
-  /** ⛔ Q13. A new log has no control records, and delayed messages are listed in those. */
+  /** ⛔ Q13. Moves the delay lists first. They are stored in control records, which compaction removes. */
   async #carryLists(): Promise<void> {
     const { cleanBefore, stateOnly } = this.#plan;
     const last = stateOnly?.lastSegment ??
@@ -130,7 +130,10 @@ export class CompactionRun {
     if (hasLists || stateOnly?.mustSeal) await this.#parts.carryLists(last);
   }
 
-  /** ⛔ A new log has no control records. Without the table of producers, a repeated batch would be stored twice. The same holds for the queues. */
+  /**
+   * ⛔ Copies the producer and queue state first. It is stored in control records, which compaction removes. Without
+   * the producer state, a retried batch would be stored twice.
+   */
   async #carryOver(): Promise<void> {
     const { producersSegment, queuesSegment } = this.#partition;
     const known = this.#segments.findLast((segment) =>
@@ -142,26 +145,26 @@ export class CompactionRun {
     this.#carriedOver = known.number;
   }
 
-  /** The first pass. If the keys don't fit, it ends early, and the next run goes on from there. */
-  async #noteKeys(): Promise<{ endOffset: number; firstTombstone: number }> {
+  /** The first pass. It stops early if the key map is full, and the next run continues from there. */
+  async #indexKeys(): Promise<{ endOffset: number; firstTombstone: number }> {
     const { cleaner, keyBytesMax, random, read } = this.#parts;
     await cleaner.begin({ keyBytesMax, seed: random.nextU32() });
     const start = Math.max(this.#cleanedBefore, this.#segments[0]!.baseOffset);
-    let noted = { endOffset: start, firstTombstone: Infinity, isFull: false };
+    let indexed = { endOffset: start, firstTombstone: Infinity, isFull: false };
     for (const segment of this.#segments) {
       const end = Math.min(endOf(segment), this.#plan.readBefore);
-      if (isHole(segment) && !noted.isFull) noted.endOffset = Math.max(noted.endOffset, end);
-      while (noted.endOffset < end && !noted.isFull) {
-        noted = await cleaner.note(await read({ offset: noted.endOffset, end }));
+      if (isHole(segment) && !indexed.isFull) indexed.endOffset = Math.max(indexed.endOffset, end);
+      while (indexed.endOffset < end && !indexed.isFull) {
+        indexed = await cleaner.index(await read({ offset: indexed.endOffset, end }));
       }
     }
-    return noted;
+    return indexed;
   }
 
-  /** Cleans the first of these segments, and joins some behind it. Returns how many are done. */
+  /** Cleans the first segment, merging the following ones if possible. Returns the number of segments processed. */
   async #cleanFirst(segments: readonly SegmentInfo[]): Promise<number> {
     const [first, second] = segments as [SegmentInfo, SegmentInfo?];
-    // A hole has no records. It stays, so that readers are still told of the loss.
+    // Keep a hole as it is, so that consumers are still notified of the data loss.
     if (isHole(first)) return 1;
     const partition = this.#partition;
     const { topic } = partition;
@@ -193,12 +196,12 @@ export class CompactionRun {
     return joined.length;
   }
 
-  /** Reads the segment until something would be removed. */
+  /** Whether cleaning would leave the segment unchanged. Stops reading at the first removable record. */
   async #isUnchangedByCleaning(segment: SegmentInfo): Promise<boolean> {
     if (segment.stateBytes !== undefined && segment.count! > 0) return false;
     let keyless = 0;
     for await (const cleaned of this.#cleaned(segment, EMPTY_LOG)) {
-      // The blanks of a compacted log are gaps.
+      // In an already compacted segment, these are only gap records, which need no rewrite.
       if (cleaned.hasLost || (cleaned.hasMarks && segment.generation === 0)) return false;
       keyless += cleaned.keyless;
     }
@@ -206,14 +209,14 @@ export class CompactionRun {
     return true;
   }
 
-  /** The second pass over one segment, piece by piece. */
+  /** Runs the second pass over one segment, in chunks. */
   async *#cleaned(segment: SegmentInfo, end: LogEnd): AsyncGenerator<Cleaned> {
     const { cleaner, read } = this.#parts;
     const { lastOffset, purgeBefore } = this.#plan;
     const joinsBatches = isInternal(this.#partition.name);
     for (let offset = segment.baseOffset; offset < endOf(segment);) {
       const records = await read({ offset, end: endOf(segment) });
-      if (records.firstOffset !== offset) throw new Error(`the log at ${offset} has changed`);
+      if (records.firstOffset !== offset) throw new Error(`the log changed at offset ${offset}`);
       const cleaned = await cleaner.clean({
         ...records,
         end,
@@ -237,7 +240,7 @@ export class CompactionRun {
     const { baseOffset, number: segment } = joined[0]!;
     const { count } = log, timestampMsMax = end.timestampMs;
     const header = { ...this.#names, segment, baseOffset, count, length: count, timestampMsMax };
-    // ⛔ B2. Restore points name only the newest generation, so they would end at this log until its upload.
+    // ⛔ B2. Upload before the swap. Restore points use only the latest generation, and would otherwise end here.
     const object = await this.#parts.upload({ header, replicas });
     await this.#parts.metadata.propose({
       kind: "replaceSegments",
@@ -258,7 +261,7 @@ export class CompactionRun {
     this.#parts.onSwapped(oldBytes - log.bytes);
   }
 
-  /** ⛔ Refused if another run has begun one since this run's last: then this run ends. */
+  /** Reserves the next generation. ⛔ Fails, and thereby ends this run, if another run has reserved one meanwhile. */
   async #begin(segment: SegmentInfo): Promise<void> {
     const { nodeEpoch, nodeId: node } = this.#parts;
     this.#generation++;

@@ -1,6 +1,6 @@
 /**
- * Plans a run that removes old records of queues from sealed segments, and keeps all committed messages. Such a run is
- * for any topic, with or without compaction and retention (spec/DECISIONS.md, 90). Pure.
+ * Plans a run that removes obsolete queue state from sealed segments and keeps all committed messages. It applies to
+ * any topic, regardless of its cleanup policy (docs/internals/queues.md). Pure.
  *
  * @module
  */
@@ -15,34 +15,34 @@ import {
 } from "../../metadata/mod.ts";
 import { cleanableEndOf, endOf, type Plan, type PlanView } from "./plan.ts";
 
-/** A run is due when the old records are this many times as long as the state, which it must copy first. */
+/** Ratio of obsolete to live queue state at which a run is due. The run must first copy the live state. */
 const OLD_PER_LIVE = 3;
 
-/** What the leader knows besides metadata. */
+/** The partition leader's state that is not in metadata. */
 export interface StatePlanView extends PlanView {
-  /** Returns the size of the queues' snapshot and lists, bytes. Infinity: unknown so far. `null`: there are no queues. */
+  /** Returns the size of the queue snapshot and delay lists in bytes, Infinity if unknown, or `null` without queues. */
   readonly liveBytes: () => number | null;
 }
 
-/** The fields in which such a run differs from compaction. */
+/** The plan fields in which such a run differs from key compaction. */
 export type StatePlan = Pick<Plan, "cleanBefore" | "lastOffset" | "purgeBefore" | "stateOnly">;
 
-/** Returns `null` unless a run is due. */
+/** Returns the plan, or `null` if no run is due. */
 export function statePlanOf(partition: PartitionInfo, view: StatePlanView): StatePlan | null {
   const { segments } = partition;
   if (!segments.some(({ stateBytes }) => stateBytes)) return null;
   const liveBytes = view.liveBytes(), cleanableEnd = cleanableEndOf(partition, view, Infinity);
-  // Only a record of the queues in a later segment lets metadata drop a segment without messages.
+  // Metadata can drop a segment without messages only if a later segment has a queue state record.
   const bloated = segments.filter((segment) =>
     segment.stateBytes !== undefined && !isHole(segment) &&
     (segment.count! > 0 ? endOf(segment) <= cleanableEnd : liveBytes !== null)
   );
   const oldBytes = bloated.reduce((sum, { stateBytes }) => sum + stateBytes!, 0);
   if (oldBytes === 0 || oldBytes < OLD_PER_LIVE * (liveBytes ?? 0)) return null;
-  // ⛔ A joined log has the date of its last segment. That would postpone the deletion of the earlier ones' messages.
+  // ⛔ A merged segment has the seal time of its last input, which would delay time-based deletion of earlier messages.
   const joins = !isCompacted(partition.topic) && retentionOf(partition.topic).ms === null;
   const groups = groupsOf(partition, { bloated: new Set(bloated), joins });
-  // The leader unfolds such a range first.
+  // Wait until the leader has unfolded the range.
   if (groups.flat().some(isFolded)) return null;
   return {
     cleanBefore: endOf(bloated.at(-1)!),
@@ -56,7 +56,7 @@ export function statePlanOf(partition: PartitionInfo, view: StatePlanView): Stat
   };
 }
 
-/** The segments to rewrite, oldest first. Those of one group are adjacent, and may be joined. */
+/** Returns the segments to rewrite, oldest first. Those in one group are adjacent and may be merged. */
 function groupsOf(
   { aborted, segments }: PartitionInfo,
   { bloated, joins }: { bloated: ReadonlySet<SegmentInfo>; joins: boolean },
@@ -66,9 +66,9 @@ function groupsOf(
   let neededFrom = Infinity, next: SegmentInfo | undefined;
   for (let index = segments.length - 2; index >= 0; index--) {
     const segment = segments[index]!, isAdjacent = next === segments[index + 1];
-    // ⛔ QS3. A new log has no list of aborted transactions. So their messages must leave the earlier segments first.
+    // ⛔ QS3. A rewrite drops the list of aborted transactions, so first remove their messages from earlier segments.
     const isNeeded = (bloated.has(segment) && segment.count! > 0) || endOf(segment) > neededFrom;
-    // Otherwise each run would leave one more short segment in metadata.
+    // Merge with an earlier small output. Otherwise each run would add another small segment to metadata.
     const isJoined = joins && isAdjacent && segment.generation > 0 && next!.generation === 0 &&
       segment.replicas.length > 0 && segment.bytes! <= (next!.stateBytes ?? 0);
     if (

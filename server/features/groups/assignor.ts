@@ -1,6 +1,6 @@
 /**
- * Shares the partitions of topics among the members of a group. Members keep what they have, as far as the shares stay
- * even.
+ * Assigns the partitions of topics to the members of a group. The assignment is sticky: members keep their partitions
+ * as long as it stays balanced.
  *
  * @module
  */
@@ -12,10 +12,10 @@ export interface SubscribedTopic {
   readonly partitions: number;
 }
 
-/** A partition, named by its topic's id and its index. A re-created topic has other partitions. */
+/** Identifies a partition by topic id and index. The partitions of a re-created topic have different ids. */
 export type PartitionId = string;
 
-/** The name of a topic's partition. */
+/** Returns the id of a topic's partition. */
 export function partitionId(topicId: string, index: number): PartitionId {
   return `${topicId}/${index}`;
 }
@@ -27,77 +27,77 @@ export function parsePartitionId(partition: PartitionId): { topicId: string; ind
 }
 
 /**
- * How to share:
+ * The assignment strategy:
  *
- * - `uniform`: each member gets as many partitions as the others, of all its topics together.
- * - `range`: the same for each topic by itself, so topics with equally many partitions are shared in the same way.
+ * - `uniform`: balances the total number of partitions per member, across all topics.
+ * - `range`: balances each topic separately, so topics with the same partition count are co-partitioned.
  */
 export type Assignor = "uniform" | "range";
-/** The first one is the default. */
+/** The supported assignors. The first is the default. */
 export const ASSIGNORS: readonly Assignor[] = ["uniform", "range"];
 
-/** A member that takes part. */
+/** A group member, as input to the assignor. */
 export interface Subscriber {
   readonly id: string;
-  /** Members with the same topics should pass the same array: then they are handled together. */
+  /** Members with the same subscription should pass the same array, so that they are processed together. */
   readonly topics: readonly SubscribedTopic[];
-  /** What it has now. */
+  /** The member's current assignment. */
   readonly partitions: Iterable<PartitionId>;
 }
 
-/** Members with different topics are balanced again after others were, at most so often. */
+/** Maximum number of balancing passes when members have different subscriptions. */
 const PASSES_MAX = 8;
 
-/** Partitions that the same members can have. */
+/** A set of partitions that have the same subscribers. */
 interface Pool {
   readonly members: readonly string[];
   readonly partitions: readonly PartitionId[];
-  /** What each member has of them. */
-  readonly shares: Map<string, PartitionId[]>;
+  /** The partitions of this pool that are assigned to each member. */
+  readonly assignments: Map<string, PartitionId[]>;
 }
 
-/** Returns the partitions of each member. Every partition of their topics belongs to one of them. */
+/** Returns each member's assignment. Every partition of a subscribed topic is assigned to exactly one member. */
 export function assignPartitions(
   subscribers: readonly Subscriber[],
   assignor: Assignor,
 ): Map<string, Set<PartitionId>> {
-  // The order decides who gets more. It must not depend on who came first.
+  // The order decides which members get an extra partition. It must not depend on the join order.
   const members = [...subscribers].sort((a, b) => a.id < b.id ? -1 : 1);
   const owners = new Map<PartitionId, string>();
   for (const { id, partitions } of members) {
     for (const partition of partitions) if (!owners.has(partition)) owners.set(partition, id);
   }
-  const pools = poolsOf(members, assignor).map((pool) => withShares(pool, owners));
+  const pools = poolsOf(members, assignor).map((pool) => withAssignments(pool, owners));
   const loads = new Map(members.map(({ id }) => [id, 0]));
-  for (const { shares } of pools) {
-    for (const [id, { length }] of shares) loads.set(id, loads.get(id)! + length);
+  for (const { assignments } of pools) {
+    for (const [id, { length }] of assignments) loads.set(id, loads.get(id)! + length);
   }
   const isEven = assignor === "range" || pools.length === 1;
   for (let pass = 0, isMoving = true; isMoving && pass < (isEven ? 1 : PASSES_MAX); pass++) {
     isMoving = false;
     for (const pool of pools) {
       const others = (id: string) =>
-        assignor === "range" ? 0 : loads.get(id)! - pool.shares.get(id)!.length;
-      const shares = shareOut(pool, quotasOf(pool, others));
-      if (shares === null) continue;
-      for (const [id, share] of shares) {
-        loads.set(id, loads.get(id)! + share.length - pool.shares.get(id)!.length);
-        pool.shares.set(id, share);
+        assignor === "range" ? 0 : loads.get(id)! - pool.assignments.get(id)!.length;
+      const assignments = rebalancePool(pool, quotasOf(pool, others));
+      if (assignments === null) continue;
+      for (const [id, assigned] of assignments) {
+        loads.set(id, loads.get(id)! + assigned.length - pool.assignments.get(id)!.length);
+        pool.assignments.set(id, assigned);
       }
       isMoving = true;
     }
   }
   const assignment = new Map(members.map(({ id }) => [id, new Set<PartitionId>()]));
-  for (const { shares } of pools) {
-    for (const [id, share] of shares) {
-      for (const partition of share) assignment.get(id)!.add(partition);
+  for (const { assignments } of pools) {
+    for (const [id, assigned] of assignments) {
+      for (const partition of assigned) assignment.get(id)!.add(partition);
     }
   }
   return assignment;
 }
 
-/** Puts topics with the same subscribers together. Those that few can have come first. */
-function poolsOf(members: readonly Subscriber[], assignor: Assignor): Omit<Pool, "shares">[] {
+/** Groups topics with the same subscribers into pools. Pools with the fewest subscribers come first. */
+function poolsOf(members: readonly Subscriber[], assignor: Assignor): Omit<Pool, "assignments">[] {
   const groups = Map.groupBy(members, ({ topics }) => topics);
   const subscribed = new Map<string, { topic: SubscribedTopic; by: Subscriber[][] }>();
   for (const [topics, subscribers] of groups) {
@@ -123,20 +123,20 @@ function byName(a: { topic: SubscribedTopic }, b: { topic: SubscribedTopic }): n
   return a.topic.name < b.topic.name ? -1 : 1;
 }
 
-function withShares(pool: Omit<Pool, "shares">, owners: ReadonlyMap<PartitionId, string>): Pool {
-  const shares = new Map(pool.members.map((id) => [id, [] as PartitionId[]]));
+function withAssignments(pool: Omit<Pool, "assignments">, owners: ReadonlyMap<PartitionId, string>): Pool {
+  const assignments = new Map(pool.members.map((id) => [id, [] as PartitionId[]]));
   for (const partition of pool.partitions) {
-    shares.get(owners.get(partition) ?? "")?.push(partition);
+    assignments.get(owners.get(partition) ?? "")?.push(partition);
   }
-  return { ...pool, shares };
+  return { ...pool, assignments };
 }
 
 /**
- * How many partitions of the pool each member should have. Like water, they go where least is. `others`: how many
- * partitions of other pools the member has.
+ * Returns each member's target number of partitions from the pool, filling up the least loaded members first.
+ * `others` returns the number of partitions that a member has in other pools.
  */
 function quotasOf(
-  { members, partitions, shares }: Pool,
+  { members, partitions, assignments }: Pool,
   others: (id: string) => number,
 ): Map<string, number> {
   const sorted = [...members].sort((a, b) => others(a) - others(b));
@@ -151,9 +151,9 @@ function quotasOf(
   }
   level += Math.floor(left / count);
   const quotas = new Map(members.map((id) => [id, 0]));
-  const isAbove = (id: string) => shares.get(id)!.length > level - others(id);
+  const isAbove = (id: string) => assignments.get(id)!.length > level - others(id);
   const filled = sorted.slice(0, count).sort();
-  // What doesn't divide evenly stays with those who have it.
+  // The remainder goes first to members that already own an extra partition.
   const extra = new Set(
     [...filled.filter(isAbove), ...filled.filter((id) => !isAbove(id))].slice(0, left % count),
   );
@@ -161,19 +161,19 @@ function quotasOf(
   return quotas;
 }
 
-/** Gives each member its quota. Returns `null` if all have theirs. */
-function shareOut(
-  { members, partitions, shares }: Pool,
+/** Reassigns partitions so that each member has its quota. Returns `null` if no change is needed. */
+function rebalancePool(
+  { members, partitions, assignments }: Pool,
   quotas: ReadonlyMap<string, number>,
 ): Map<string, PartitionId[]> | null {
-  if (members.every((id) => shares.get(id)!.length === quotas.get(id))) return null;
-  const kept = new Map(members.map((id) => [id, shares.get(id)!.slice(0, quotas.get(id))]));
+  if (members.every((id) => assignments.get(id)!.length === quotas.get(id))) return null;
+  const kept = new Map(members.map((id) => [id, assignments.get(id)!.slice(0, quotas.get(id))]));
   const taken = new Set([...kept.values()].flat());
   const free = partitions.filter((partition) => !taken.has(partition));
   let next = 0;
-  for (const [id, share] of kept) {
-    const missing = quotas.get(id)! - share.length;
-    share.push(...free.slice(next, next + missing));
+  for (const [id, assigned] of kept) {
+    const missing = quotas.get(id)! - assigned.length;
+    assigned.push(...free.slice(next, next + missing));
     next += missing;
   }
   return kept;

@@ -16,7 +16,7 @@ const topic = (name: string, partitions: number): SubscribedTopic => ({
 const shareOf = (ids: readonly string[], topics: readonly SubscribedTopic[]): Subscriber[] =>
   ids.map((id) => ({ id, topics, partitions: [] }));
 
-/** The same members, with what they were assigned. */
+/** Returns the members with their new assignments. */
 function withPartitions(
   subscribers: readonly Subscriber[],
   assignment: ReadonlyMap<string, ReadonlySet<string>>,
@@ -28,7 +28,7 @@ function textOf(assignment: ReadonlyMap<string, ReadonlySet<string>>): Record<st
   return Object.fromEntries([...assignment].map(([id, share]) => [id, [...share].join(" ")]));
 }
 
-Deno.test("assignPartitions() gives ranges of each topic, or as many partitions to each", () => {
+Deno.test("assignPartitions() assigns ranges per topic, or balances uniformly", () => {
   const both = shareOf(["a", "b"], [topic("x", 3), topic("y", 3)]);
   assert.deepEqual(textOf(assignPartitions(both, "range")), {
     a: "x/0 x/1 y/0 y/1",
@@ -40,7 +40,7 @@ Deno.test("assignPartitions() gives ranges of each topic, or as many partitions 
   });
 });
 
-Deno.test("assignPartitions() moves only what a new member needs", () => {
+Deno.test("assignPartitions() moves only the partitions that a new member needs", () => {
   const topics = [topic("x", 9)];
   const two = shareOf(["b", "c"], topics);
   const before = assignPartitions(two, "uniform");
@@ -49,7 +49,7 @@ Deno.test("assignPartitions() moves only what a new member needs", () => {
   assert.deepEqual(textOf(after), { a: "x/3 x/4 x/8", b: "x/0 x/1 x/2", c: "x/5 x/6 x/7" });
 });
 
-Deno.test("assignPartitions() assigns each partition once, evenly, and moves nothing without need", () => {
+Deno.test("assignPartitions() assigns each partition once, and is balanced and sticky", () => {
   const topics = ["p", "q", "r", "s"].map((name, i) => topic(name, 3 * i + 1));
   const subscriptions = fc.array(fc.subarray(topics, { minLength: 1 }), {
     minLength: 1,
@@ -89,7 +89,7 @@ Deno.test("assignPartitions() assigns each partition once, evenly, and moves not
         }
       }
       assert.deepEqual(assignPartitions(withPartitions(left, second), assignor), second);
-      // Whoever stays keeps what it had, if all have the same topics.
+      // With identical subscriptions, the remaining members keep their partitions.
       if (!isSame) return;
       for (const { id, partitions } of left) {
         for (const partition of partitions) assert.ok(second.get(id)!.has(partition));

@@ -1,27 +1,27 @@
 /**
- * A consumer group by Kafka's classic protocol (KIP-62, 345, 394): a pure state machine. The members agree on who
- * consumes what in rounds, called rebalances. Each has two phases:
+ * A consumer group that uses Kafka's classic protocol (KIP-62, 345, 394), as a pure state machine. The members agree on
+ * an assignment in a rebalance, which has a join phase and a sync phase:
  *
- * | state | what happens | ends when |
- * | ----- | ------------ | --------- |
- * | `empty` | there are no members | somebody joins |
- * | `joining` | all members join again | all have, or the time is up: then those that are missing are removed |
- * | `syncing` | a new generation has begun. One member, the leader, assigns partitions to all | its assignments are durable |
- * | `stable` | members send heartbeats and commit offsets | a member joins, leaves or is silent for too long |
+ * | state | meaning | ends when |
+ * | ----- | ------- | --------- |
+ * | `empty` | the group has no members | a member joins |
+ * | `joining` | all members rejoin | all have rejoined, or the rebalance times out and the others are removed |
+ * | `syncing` | a new generation has started, and the group leader assigns partitions | the assignment is durable |
+ * | `stable` | members send heartbeats and commit offsets | a member joins or leaves, or its session expires |
  *
- * Cooperative rebalancing (KIP-429) needs nothing more: it is in what members tell each other.
+ * Cooperative rebalancing (KIP-429) needs no coordinator support: clients implement it in their member metadata.
  *
  * @module
  */
 
 import {
-  type Agreement,
+  type RebalanceResult,
   type ClassicState,
   CONSUMER,
   describeClassic,
   type DescribedClassic,
   type MemberInfo,
-  namedTopics,
+  subscribedTopics,
   type SavedClassic,
 } from "./described_group.ts";
 import {
@@ -34,77 +34,77 @@ import {
   type MemberIdentity,
   type MemberOfGeneration,
   MEMBERS_MAX,
-  mostNamed,
+  mostFrequent,
   type Reply,
 } from "./group.ts";
 import { GroupError, unsaved } from "./group_error.ts";
 
-/** Ways to assign partitions that a member may name. Clients know a few. */
+/** Maximum number of assignment protocols per member. Real clients list only a few. */
 const PROTOCOLS_MAX = 100;
-/** Limits for the time without a heartbeat after which a member is removed, milliseconds. As in Kafka. */
+/** Allowed range of a member's session timeout, in milliseconds. These are Kafka's defaults. */
 const SESSION_TIMEOUT_MS = { min: 6000, max: 1_800_000 };
 
-/** A way to assign partitions that a member knows, and what it tells the leader for it. */
+/** An assignment protocol that a member supports, with the member metadata for the group leader. */
 export interface Protocol {
   readonly name: string;
   readonly metadata: Uint8Array;
 }
 
-/** The memory in which a request lies until it is answered. The group copies what it keeps of it. */
+/** The buffer that a request occupies until its response is sent. The group copies any data that it retains. */
 export interface HeldRequest {
   readonly bytes: number;
-  /** Called when the bytes count in the share of the group's owner. */
+  /** Called once the bytes are charged to the memory share of the group's owner. */
   readonly onCounted: () => void;
 }
 
-/** A request to join. */
+/** A JoinGroup request. */
 export interface JoinRequest extends MemberIdentity {
   readonly held?: HeldRequest;
   readonly clientId: string;
   readonly clientHost: string;
   readonly sessionTimeoutMs: number;
-  /** How long the others wait for it in a rebalance. */
+  /** Maximum time that the group waits for this member to rejoin in a rebalance. */
   readonly rebalanceTimeoutMs: number;
   readonly protocolType: string;
-  /** The preferred ones first. */
+  /** The supported protocols, in order of preference. */
   readonly protocols: readonly Protocol[];
-  /** Whether it can join again with an id that it is given first. */
-  readonly canRepeat: boolean;
-  /** Whether it understands {@link Joined.skipAssignment}. */
+  /** Whether the client handles `MEMBER_ID_REQUIRED` by rejoining with the assigned id (KIP-394). */
+  readonly supportsMemberIdRequired: boolean;
+  /** Whether the client supports {@link Joined.skipAssignment}. */
   readonly canSkipAssignment: boolean;
 }
 
-/** What a member is told when the first phase has ended. */
-export interface Joined extends Readonly<Agreement> {
+/** A JoinGroup response, sent when the join phase ends. */
+export interface Joined extends Readonly<RebalanceResult> {
   readonly memberId: string;
-  /** For the leader: all members with what they say. */
+  /** All members with their metadata. Empty except in the response to the group leader. */
   readonly members: readonly {
     readonly memberId: string;
     readonly instanceId: string | null;
     readonly metadata: Uint8Array;
   }[];
-  /** The leader needn't assign anything: the assignment holds. */
+  /** Whether the leader must skip the assignment because the current one is still valid. */
   readonly skipAssignment: boolean;
 }
 
-/** A member's request for its assignment. */
+/** A SyncGroup request, in which a member requests its assignment. */
 export interface SyncRequest extends MemberOfGeneration {
   readonly held?: HeldRequest;
-  /** `null`: the client's version doesn't say it. */
+  /** `null` if the request version lacks this field. */
   readonly protocolType: string | null;
   readonly protocol: string | null;
-  /** From the leader: what each member gets. */
+  /** The assignment of each member. Only the group leader sends it. */
   readonly assignments: readonly { readonly memberId: string; readonly assignment: Uint8Array }[];
 }
 
-/** What a member gets in the second phase. */
-export interface Synced extends Readonly<Pick<Agreement, "protocol" | "protocolType">> {
+/** A SyncGroup response. */
+export interface Synced extends Readonly<Pick<RebalanceResult, "protocol" | "protocolType">> {
   readonly assignment: Uint8Array;
 }
 
-/** What the machine is made from. */
+/** Dependencies of a {@link ClassicGroup}. */
 export interface ClassicGroupParts extends GroupParts<SavedClassic> {
-  /** How long the first members wait for others, milliseconds. */
+  /** Time that the first rebalance of an empty group waits for more members, in milliseconds. */
   readonly initialDelayMs: () => number;
 }
 
@@ -112,48 +112,48 @@ interface Member extends MemberInfo {
   sessionTimeoutMs: number;
   protocols: readonly Protocol[];
   assignment: Uint8Array;
-  /** It waits for the end of the first phase. */
+  /** Callback of the member's pending JoinGroup request. */
   joining: Reply<Joined> | null;
-  /** It waits for its assignment. */
+  /** Callback of the member's pending SyncGroup request. */
   syncing: Reply<Synced> | null;
-  /** It has joined this generation, and hasn't asked for its assignment yet. */
-  isAwaited: boolean;
-  /** When it is removed, unless it sends something before. Doesn't count while it waits for an answer. */
+  /** Whether the member has joined this generation but has not sent SyncGroup yet. */
+  isSyncPending: boolean;
+  /** Time at which the member's session expires. Ignored while the member has a pending request. */
   expiresMs: number;
 }
 
-const NOTHING = new Uint8Array(0);
+const EMPTY = new Uint8Array(0);
 
-/** One group. Requests that can't be done throw a {@link GroupError}. */
+/** Owns the membership of one classic group. The coordinator calls it. Rejected requests throw {@link GroupError}. */
 export class ClassicGroup implements Group {
   readonly kind = "classic";
   readonly id: string;
   readonly #parts: ClassicGroupParts;
   readonly #members: GroupMembers<Member>;
-  /** Ids that were given out, with the time until which their members are awaited. */
+  /** Member ids that were issued but not used to join yet, with their expiry times. */
   readonly #issuedMemberIds: Map<string, number> = new Map();
   #state: ClassicState = "empty";
-  readonly #agreed: Agreement;
-  /** When the phase ends at the latest. */
+  readonly #current: RebalanceResult;
+  /** Deadline of the current rebalance phase. */
   #phaseEndsMs = Infinity;
-  /** While the first members of an empty group wait for others: how much longer they may. */
+  /** The initial rebalance delay, if one is in progress: the time left, and whether a member joined in this wait. */
   #initial: { leftMs: number; hasNew: boolean } | null = null;
-  /** The generation whose assignments are being saved. */
+  /** The generation whose assignment is being persisted, or -1. */
   #savingGeneration = -1;
 
-  /** `generation`: that of the group of the other kind that was here before. */
+  /** @param generation The last generation of the consumer protocol group that this group replaces. */
   constructor(parts: ClassicGroupParts, generation: number = 0) {
     this.id = parts.groupId;
     this.#parts = parts;
     this.#members = new GroupMembers(parts.groupId);
-    this.#agreed = { generation, protocolType: "", protocol: "", leader: "" };
+    this.#current = { generation, protocolType: "", protocol: "", leader: "" };
   }
 
-  /** Continues where the last coordinator has saved the group. Its members go on as if nothing had happened. */
+  /** Restores the group from its persisted state. Members continue without a rebalance. */
   static restore(parts: ClassicGroupParts, record: SavedClassic, nowMs: number): ClassicGroup {
     const group = new ClassicGroup(parts);
     const { generation, leader, members, protocol: name, protocolType } = record;
-    Object.assign(group.#agreed, { generation, protocolType, protocol: name, leader });
+    Object.assign(group.#current, { generation, protocolType, protocol: name, leader });
     group.#state = members.length === 0 ? "empty" : "stable";
     for (const { assignment, metadata, ...member } of members) {
       const protocol = { name, metadata: Uint8Array.fromBase64(metadata) };
@@ -163,7 +163,7 @@ export class ClassicGroup implements Group {
         assignment: Uint8Array.fromBase64(assignment),
         joining: null,
         syncing: null,
-        isAwaited: false,
+        isSyncPending: false,
         expiresMs: nowMs + member.sessionTimeoutMs,
       });
     }
@@ -175,16 +175,16 @@ export class ClassicGroup implements Group {
   }
 
   get generation(): number {
-    return this.#agreed.generation;
+    return this.#current.generation;
   }
 
   get protocolType(): string {
-    return this.#agreed.protocolType;
+    return this.#current.protocolType;
   }
 
   get topics(): Set<string> {
-    const members = this.#agreed.protocolType === CONSUMER ? [...this.#members.values()] : [];
-    return new Set(members.flatMap((member) => namedTopics(this.#metadataOf(member))));
+    const members = this.#current.protocolType === CONSUMER ? [...this.#members.values()] : [];
+    return new Set(members.flatMap((member) => subscribedTopics(this.#metadataOf(member))));
   }
 
   get hasWaiting(): boolean {
@@ -200,7 +200,7 @@ export class ClassicGroup implements Group {
   }
 
   get isNew(): boolean {
-    return this.isUnused && this.#agreed.generation === 0;
+    return this.isUnused && this.#current.generation === 0;
   }
 
   get deadlineMs(): number {
@@ -212,11 +212,11 @@ export class ClassicGroup implements Group {
     return deadlineMs;
   }
 
-  /** What is saved. */
+  /** The state to persist. */
   get record(): SavedClassic {
     return {
       kind: "classic",
-      ...this.#agreed,
+      ...this.#current,
       members: [...this.#members.values()].map((member) => ({
         ...infoOf(member),
         sessionTimeoutMs: member.sessionTimeoutMs,
@@ -230,23 +230,24 @@ export class ClassicGroup implements Group {
     return describeClassic(this.record, this.#state);
   }
 
-  /** A member joins, for the first time or again. It is answered when the first phase ends. */
+  /** Handles JoinGroup from a new or an existing member. Responds when the join phase ends. */
   join(request: JoinRequest, reply: Reply<Joined>, nowMs: number): void {
     const { memberId, instanceId, sessionTimeoutMs } = request;
     const { min, max } = SESSION_TIMEOUT_MS;
     if (!(sessionTimeoutMs >= min && sessionTimeoutMs <= max)) {
-      const text = `the session timeout must be ${min} to ${max} ms, not ${sessionTimeoutMs}`;
+      const text = `invalid session timeout ${sessionTimeoutMs} ms: expected ${min} to ${max} ms`;
       throw new GroupError("invalidSessionTimeout", text);
     }
-    this.#mustFit(request);
+    this.#mustHaveCommonProtocol(request);
     const replaced = this.#members.withInstanceId(instanceId);
     if (memberId === "" && replaced !== undefined) {
       this.#replace(replaced, request, { reply, nowMs });
-    } else if (memberId === "" && instanceId === null && request.canRepeat) {
+    } else if (memberId === "" && instanceId === null && request.supportsMemberIdRequired) {
       this.#mustHaveCapacity(request);
       const id = this.#newId(request);
       this.#issuedMemberIds.set(id, nowMs + sessionTimeoutMs);
-      throw new GroupError("memberIdRequired", "join again with this id", { memberId: id });
+      const text = "a member id is required: rejoin with the assigned id";
+      throw new GroupError("memberIdRequired", text, { memberId: id });
     } else if (memberId === "" || this.#issuedMemberIds.has(memberId)) {
       this.#mustHaveCapacity(request);
       this.#issuedMemberIds.delete(memberId);
@@ -257,29 +258,30 @@ export class ClassicGroup implements Group {
     }
   }
 
-  /** A member asks for its assignment. The leader brings those of all members. */
+  /** Handles SyncGroup. The leader's request contains the assignments of all members. */
   sync(request: SyncRequest, reply: Reply<Synced>, nowMs: number): void {
     const member = this.#mustFindIn(request);
     const { protocol, protocolType } = request;
     if (
-      (protocolType !== null && protocolType !== this.#agreed.protocolType) ||
-      (protocol !== null && protocol !== this.#agreed.protocol)
+      (protocolType !== null && protocolType !== this.#current.protocolType) ||
+      (protocol !== null && protocol !== this.#current.protocol)
     ) {
-      const text = `the group uses ${this.#agreed.protocol} of ${this.#agreed.protocolType}`;
+      const text = `group ${this.id} uses protocol ${this.#current.protocol} ` +
+        `with protocol type ${this.#current.protocolType}`;
       throw new GroupError("inconsistentProtocol", text);
     }
     if (this.#state === "joining") throw rebalancing();
-    member.isAwaited = false;
+    member.isSyncPending = false;
     member.expiresMs = nowMs + member.sessionTimeoutMs;
     if (this.#state === "stable") return reply(this.#assignmentOf(member));
     member.syncing?.(rebalancing());
     member.syncing = reply;
-    if (member.id === this.#agreed.leader && this.#savingGeneration !== this.#agreed.generation) {
+    if (member.id === this.#current.leader && this.#savingGeneration !== this.#current.generation) {
       this.#assign(request.assignments);
     }
   }
 
-  /** @throws {GroupError} also if the member must join again. */
+  /** Renews the member's session. @throws {GroupError} if the member is unknown or must rejoin. */
   heartbeat(request: MemberOfGeneration, nowMs: number): void {
     const member = this.#mustFindIn(request);
     member.expiresMs = nowMs + member.sessionTimeoutMs;
@@ -299,13 +301,13 @@ export class ClassicGroup implements Group {
     if (this.#state === "syncing") throw rebalancing();
   }
 
-  /** Only the members know who consumes what. */
+  /** Checks nothing: in the classic protocol, the assignment is opaque to the coordinator. */
   mustOwn(): void {}
 
-  /** Who reads offsets isn't asked who it is. */
+  /** Checks nothing: the classic protocol doesn't validate membership when offsets are fetched. */
   mustBeMember(): void {}
 
-  /** Does what is due: removes silent members, and ends phases. */
+  /** Removes members whose sessions have expired, and ends a phase that has timed out. */
   tick(nowMs: number): void {
     for (const [id, ms] of this.#issuedMemberIds) if (ms <= nowMs) this.#issuedMemberIds.delete(id);
     this.#removeAll((member) => !isWaiting(member) && member.expiresMs <= nowMs, nowMs);
@@ -314,21 +316,21 @@ export class ClassicGroup implements Group {
   }
 
   close(reason: Error): void {
-    for (const member of this.#members.values()) refuse(member, reason);
+    for (const member of this.#members.values()) rejectPending(member, reason);
   }
 
   #endPhase(nowMs: number): void {
     if (this.#state === "joining") {
-      if (this.#initial?.hasNew && this.#initial.leftMs > 0) this.#waitForOthers(nowMs);
+      if (this.#initial?.hasNew && this.#initial.leftMs > 0) this.#startInitialDelay(nowMs);
       else this.#endJoining(nowMs);
       return;
     }
     this.#phaseEndsMs = Infinity;
-    this.#removeAll(({ isAwaited }) => isAwaited, nowMs);
+    this.#removeAll(({ isSyncPending }) => isSyncPending, nowMs);
   }
 
-  /** Members that start together should get their partitions in one rebalance. */
-  #waitForOthers(nowMs: number): void {
+  /** Delays the first rebalance, so that members that start together need only one. */
+  #startInitialDelay(nowMs: number): void {
     const initial = this.#initial!;
     const delayMs = Math.min(this.#parts.initialDelayMs(), initial.leftMs);
     this.#initial = { leftMs: initial.leftMs - delayMs, hasNew: false };
@@ -338,7 +340,7 @@ export class ClassicGroup implements Group {
   #add(member: Member, reply: Reply<Joined>, nowMs: number): void {
     this.#members.add(member);
     if (this.#initial !== null) this.#initial.hasNew = true;
-    if (this.#members.size === 1) this.#agreed.leader = member.id;
+    if (this.#members.size === 1) this.#current.leader = member.id;
     this.#joinNow(member, reply, nowMs);
   }
 
@@ -348,32 +350,32 @@ export class ClassicGroup implements Group {
     this.#rebalance(nowMs);
   }
 
-  /** A new process takes the place of a static member. Where possible, the others don't notice. */
+  /** Replaces a static member with its new instance. Avoids a rebalance if possible. */
   #replace(
     old: Member,
     request: JoinRequest,
     { reply, nowMs }: { reply: Reply<Joined>; nowMs: number },
   ): void {
     this.#mustHaveCapacity(request, old);
-    const text = `another member with the instance id ${old.instanceId} has joined`;
-    refuse(old, new GroupError("fencedInstance", text));
+    const text = `fenced by a newer member with instance id ${old.instanceId}`;
+    rejectPending(old, new GroupError("fencedInstance", text));
     const member = memberFrom(request, { id: this.#newId(request), nowMs });
     member.assignment = old.assignment;
     this.#members.remove(old);
     this.#members.add(member);
-    const formerLeader = this.#agreed.leader;
-    if (this.#agreed.leader === old.id) this.#agreed.leader = member.id;
-    if (this.#state !== "stable" || this.#chosenProtocol() !== this.#agreed.protocol) {
+    const formerLeader = this.#current.leader;
+    if (this.#current.leader === old.id) this.#current.leader = member.id;
+    if (this.#state !== "stable" || this.#chosenProtocol() !== this.#current.protocol) {
       return this.#joinNow(member, reply, nowMs);
     }
     this.#parts.save(this.record, (_, error) => {
       if (error !== null) return reply(unsaved(error));
       const joined = this.#joinedOf(member);
-      // Clients of older versions would assign partitions to a group that takes no assignment now. So they are told
-      // that somebody else leads.
+      // An older client that is the leader would compute an assignment, which a stable group ignores. To prevent that,
+      // the response names the previous leader.
       reply(
         request.canSkipAssignment
-          ? { ...joined, skipAssignment: this.#agreed.leader === member.id }
+          ? { ...joined, skipAssignment: this.#current.leader === member.id }
           : { ...joined, leader: formerLeader, members: [] },
       );
     });
@@ -390,18 +392,18 @@ export class ClassicGroup implements Group {
     member.sessionTimeoutMs = request.sessionTimeoutMs;
     member.rebalanceTimeoutMs = request.rebalanceTimeoutMs;
     member.expiresMs = nowMs + member.sessionTimeoutMs;
-    // It has missed the answer to its last request. A leader that joins again wants a rebalance.
-    const isRepetition = isSame &&
+    // An unchanged request is a retry after a lost response. But a leader that rejoins triggers a rebalance.
+    const isRetry = isSame &&
       (this.#state === "syncing" ||
-        (this.#state === "stable" && member.id !== this.#agreed.leader));
-    if (isRepetition) reply(this.#joinedOf(member));
+        (this.#state === "stable" && member.id !== this.#current.leader));
+    if (isRetry) reply(this.#joinedOf(member));
     else this.#joinNow(member, reply, nowMs);
   }
 
   #rebalance(nowMs: number): void {
     if (this.#state !== "joining") {
       for (const member of this.#members.values()) {
-        member.isAwaited = false;
+        member.isSyncPending = false;
         if (member.syncing === null) continue;
         member.syncing(rebalancing());
         member.syncing = null;
@@ -413,7 +415,7 @@ export class ClassicGroup implements Group {
       this.#phaseEndsMs = nowMs + limitMs;
       if (isFirst) {
         this.#initial = { leftMs: limitMs, hasNew: false };
-        this.#waitForOthers(nowMs);
+        this.#startInitialDelay(nowMs);
       }
     }
     this.#maybeEndJoining(nowMs);
@@ -422,15 +424,15 @@ export class ClassicGroup implements Group {
   #maybeEndJoining(nowMs: number): void {
     if (this.#state !== "joining") return;
     const members = [...this.#members.values()];
-    const areAllHere = this.#initial === null && this.#issuedMemberIds.size === 0 &&
+    const haveAllJoined = this.#initial === null && this.#issuedMemberIds.size === 0 &&
       members.every(({ joining }) => joining !== null);
-    if (areAllHere || members.length === 0) this.#endJoining(nowMs);
+    if (haveAllJoined || members.length === 0) this.#endJoining(nowMs);
   }
 
   #endJoining(nowMs: number): void {
     this.#initial = null;
     for (const member of [...this.#members.values()]) {
-      // Static members may be restarting: they keep their place until their session ends.
+      // A static member may be restarting, so it stays in the group until its session expires.
       if (member.joining === null && member.instanceId === null) this.#drop(member);
     }
     const joined = [...this.#members.values()].filter(({ joining }) => joining !== null);
@@ -438,16 +440,16 @@ export class ClassicGroup implements Group {
       this.#phaseEndsMs = nowMs + this.#rebalanceTimeoutMs;
       return;
     }
-    this.#agreed.generation++;
+    this.#current.generation++;
     if (joined.length === 0) return this.#becomeEmpty();
-    if (!joined.some(({ id }) => id === this.#agreed.leader)) this.#agreed.leader = joined[0]!.id;
-    this.#agreed.protocol = this.#chosenProtocol();
+    if (!joined.some(({ id }) => id === this.#current.leader)) this.#current.leader = joined[0]!.id;
+    this.#current.protocol = this.#chosenProtocol();
     this.#state = "syncing";
     this.#phaseEndsMs = nowMs + this.#rebalanceTimeoutMs;
     for (const member of joined) {
       const reply = member.joining!;
       member.joining = null;
-      member.isAwaited = true;
+      member.isSyncPending = true;
       member.expiresMs = nowMs + member.sessionTimeoutMs;
       reply(this.#joinedOf(member));
     }
@@ -456,29 +458,31 @@ export class ClassicGroup implements Group {
   #becomeEmpty(): void {
     this.#state = "empty";
     this.#phaseEndsMs = Infinity;
-    this.#agreed.protocol = this.#agreed.leader = "";
+    this.#current.protocol = this.#current.leader = "";
     this.#parts.save(this.record, () => {});
   }
 
-  /** ⛔ Members get their assignments only when they are durable: the next coordinator must know them. */
+  /** ⛔ Members receive the assignment only after it is durable, because the next coordinator needs it. */
   #assign(assignments: SyncRequest["assignments"]): void {
     const byId = new Map(assignments.map(({ memberId, assignment }) => [memberId, assignment]));
     const lengthBytes = assignments.reduce((sum, { assignment }) => sum + assignment.length, 0);
     try {
       if (lengthBytes + this.#lengthBytes > GROUP_BYTES_MAX) {
-        throw new GroupError("tooLarge", `the group's assignments have ${lengthBytes} bytes`);
+        const text = `the assignments (${lengthBytes} bytes) and member metadata of group ` +
+          `${this.id} exceed the limit of ${GROUP_BYTES_MAX} bytes`;
+        throw new GroupError("tooLarge", text);
       }
       this.#parts.onResize(lengthBytes + this.#lengthBytes + this.#members.size * MEMBER_BYTES);
     } catch (error) {
-      this.#members.get(this.#agreed.leader)!.syncing = null;
+      this.#members.get(this.#current.leader)!.syncing = null;
       throw error;
     }
     for (const member of this.#members.values()) {
-      member.assignment = byId.get(member.id)?.slice() ?? NOTHING;
+      member.assignment = byId.get(member.id)?.slice() ?? EMPTY;
     }
-    const generation = this.#savingGeneration = this.#agreed.generation;
+    const generation = this.#savingGeneration = this.#current.generation;
     this.#parts.save(this.record, (nowMs, error) => {
-      if (this.#state !== "syncing" || this.#agreed.generation !== generation) return;
+      if (this.#state !== "syncing" || this.#current.generation !== generation) return;
       this.#savingGeneration = -1;
       if (error !== null) return this.#assignmentLost(error, nowMs);
       this.#state = "stable";
@@ -501,8 +505,8 @@ export class ClassicGroup implements Group {
     this.#rebalance(nowMs);
   }
 
-  #removeAll(isMeant: (member: Member) => boolean, nowMs: number): void {
-    const removed = [...this.#members.values()].filter(isMeant);
+  #removeAll(predicate: (member: Member) => boolean, nowMs: number): void {
+    const removed = [...this.#members.values()].filter(predicate);
     if (removed.length === 0) return;
     for (const member of removed) this.#drop(member);
     if (this.#state === "joining") this.#maybeEndJoining(nowMs);
@@ -510,26 +514,28 @@ export class ClassicGroup implements Group {
   }
 
   #drop(member: Member): void {
-    refuse(member, new GroupError("unknownMember", `${member.id} was removed from ${this.id}`));
+    const text = `member ${member.id} was removed from group ${this.id}`;
+    rejectPending(member, new GroupError("unknownMember", text));
     this.#members.remove(member);
   }
 
   #mustFindIn(request: MemberOfGeneration): Member {
     const member = this.#members.mustFind(request);
-    if (request.generation === this.#agreed.generation) return member;
+    if (request.generation === this.#current.generation) return member;
     const text =
-      `the generation of ${this.id} is ${this.#agreed.generation}, not ${request.generation}`;
+      `illegal generation ${request.generation}: group ${this.id} is at generation ${this.#current.generation}`;
     throw new GroupError("illegalGeneration", text);
   }
 
-  /** `member`: whose place the request is for, if it has one. What members say may grow when they join again. */
+  /** Checks the group's size limits. `member` is the existing member, if any: its metadata may grow on a rejoin. */
   #mustHaveCapacity({ protocols }: JoinRequest, member?: Member): void {
     const members = member === undefined ? this.#members.size + this.#issuedMemberIds.size : 0;
     const others = this.#lengthBytes - (member === undefined ? 0 : lengthOf(member.protocols));
-    const isShort = protocols.length <= PROTOCOLS_MAX &&
+    const isWithinLimits = protocols.length <= PROTOCOLS_MAX &&
       others + lengthOf(protocols) <= GROUP_BYTES_MAX;
-    if (!isShort || members >= MEMBERS_MAX) {
-      throw new GroupError("full", `${this.id} has no room for another member, or a longer one`);
+    if (!isWithinLimits || members >= MEMBERS_MAX) {
+      const text = `group ${this.id} has reached its limit on members or member metadata`;
+      throw new GroupError("full", text);
     }
     const count = this.#members.size + this.#issuedMemberIds.size + 1;
     this.#parts.onResize(others + lengthOf(protocols) + count * MEMBER_BYTES);
@@ -541,19 +547,20 @@ export class ClassicGroup implements Group {
     return lengthBytes;
   }
 
-  /** All members need a protocol in common. */
-  #mustFit({ protocolType, protocols }: JoinRequest): void {
+  /** Checks that the joining member has the group's protocol type and a protocol that all members support. */
+  #mustHaveCommonProtocol({ protocolType, protocols }: JoinRequest): void {
     const hasMembers = this.#members.size > 0;
     const isOfType = protocolType !== "" &&
-      (!hasMembers || protocolType === this.#agreed.protocolType);
+      (!hasMembers || protocolType === this.#current.protocolType);
     const common = this.#commonProtocols();
     if (isOfType && protocols.some(({ name }) => !hasMembers || common.has(name))) {
-      this.#agreed.protocolType = protocolType;
+      this.#current.protocolType = protocolType;
       return;
     }
     const text = hasMembers
-      ? `members of ${this.id} use ${this.#agreed.protocolType}: ${[...common].join(", ")}`
-      : "a member must name a protocol";
+      ? `group ${this.id} requires protocol type ${this.#current.protocolType} ` +
+        `and one of these protocols: ${[...common].join(", ")}`
+      : "a protocol type and at least one protocol are required";
     throw new GroupError("inconsistentProtocol", text);
   }
 
@@ -565,10 +572,10 @@ export class ClassicGroup implements Group {
     return new Set([...counts.keys()].filter((name) => counts.get(name) === this.#members.size));
   }
 
-  /** Of the protocols that all members know, the one that most of them prefer. */
+  /** Selects a protocol by majority vote among those that all members support. */
   #chosenProtocol(): string {
     const common = this.#commonProtocols();
-    return mostNamed(
+    return mostFrequent(
       this.#members.values().map(({ protocols }) =>
         (protocols.find(({ name }) => common.has(name)) ?? protocols[0]!).name
       ),
@@ -576,14 +583,14 @@ export class ClassicGroup implements Group {
   }
 
   #metadataOf({ protocols }: Member): Uint8Array {
-    return protocols.find(({ name }) => name === this.#agreed.protocol)?.metadata ?? NOTHING;
+    return protocols.find(({ name }) => name === this.#current.protocol)?.metadata ?? EMPTY;
   }
 
   #joinedOf(member: Member): Joined {
-    const isLeader = member.id === this.#agreed.leader;
+    const isLeader = member.id === this.#current.leader;
     return {
       memberId: member.id,
-      ...this.#agreed,
+      ...this.#current,
       members: !isLeader ? [] : [...this.#members.values()].map((each) => ({
         memberId: each.id,
         instanceId: each.instanceId,
@@ -594,7 +601,7 @@ export class ClassicGroup implements Group {
   }
 
   #assignmentOf({ assignment }: Member): Synced {
-    return { protocolType: this.#agreed.protocolType, protocol: this.#agreed.protocol, assignment };
+    return { protocolType: this.#current.protocolType, protocol: this.#current.protocol, assignment };
   }
 
   get #rebalanceTimeoutMs(): number {
@@ -619,27 +626,27 @@ function memberFrom(
     sessionTimeoutMs,
     rebalanceTimeoutMs,
     protocols: copied(request.protocols),
-    assignment: NOTHING,
+    assignment: EMPTY,
     joining: null,
     syncing: null,
-    isAwaited: false,
+    isSyncPending: false,
     expiresMs: nowMs + sessionTimeoutMs,
   };
 }
 
-/** A member that waits for others is not to blame for its silence. */
+/** Whether the member has a pending request. It can't send heartbeats then, so its session doesn't expire. */
 function isWaiting({ joining, syncing }: Member): boolean {
   return joining !== null || syncing !== null;
 }
 
-function refuse(member: Member, reason: Error): void {
+function rejectPending(member: Member, reason: Error): void {
   member.joining?.(reason);
   member.syncing?.(reason);
   member.joining = member.syncing = null;
 }
 
 function rebalancing(): GroupError {
-  return new GroupError("rebalancing", "the group rebalances: join it again");
+  return new GroupError("rebalancing", "the group is rebalancing: rejoin the group");
 }
 
 function copied(protocols: readonly Protocol[]): Protocol[] {

@@ -9,11 +9,11 @@ const REBALANCE_MS = 60_000;
 const bytesOf = (text: string) => new TextEncoder().encode(text);
 const textOf = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 
-/** A group, what its members were told, and what it has saved. */
+/** A test harness that records a group's responses and persisted states. */
 class Scene {
   readonly saved: { record: string; done: (error: unknown) => void }[] = [];
-  /** Answers by the name of who asked: an error's problem, or what it got. */
-  readonly answers: Map<string, string | Joined | Synced> = new Map();
+  /** Responses by member name: an error's problem, or the result. */
+  readonly responses: Map<string, string | Joined | Synced> = new Map();
   nowMs = 0;
   group: ClassicGroup;
   #ids = 0;
@@ -41,13 +41,13 @@ class Scene {
     return this.group.state;
   }
 
-  /** Another node coordinates the group, and knows what was saved durably. */
+  /** Fails over to a new coordinator, which loads the last durable state. */
   moveTo(saved: SavedClassic): void {
     this.group.close(new GroupError("unavailable", "moved"));
     this.group = ClassicGroup.restore(this.#parts(0), saved, this.nowMs);
   }
 
-  /** Passes the time, as the coordinator's timers do. */
+  /** Advances the clock, and runs the group's timers. */
   pass(ms: number): void {
     const endMs = this.nowMs + ms;
     while (this.group.deadlineMs <= endMs) {
@@ -57,17 +57,17 @@ class Scene {
     this.nowMs = endMs;
   }
 
-  #ask<T extends Joined | Synced>(
+  #dispatch<T extends Joined | Synced>(
     who: string,
-    ask: (reply: (result: T | Error) => void) => void,
+    handle: (reply: (result: T | Error) => void) => void,
   ): void {
-    this.answers.delete(who);
+    this.responses.delete(who);
     const reply = (result: T | Error) => {
-      assert.ok(!this.answers.has(who), `${who} gets one answer`);
-      this.answers.set(who, result instanceof Error ? (result as GroupError).problem : result);
+      assert.ok(!this.responses.has(who), `${who} gets one answer`);
+      this.responses.set(who, result instanceof Error ? (result as GroupError).problem : result);
     };
     try {
-      ask(reply);
+      handle(reply);
     } catch (error) {
       assert.ok(error instanceof GroupError, `${error}`);
       reply(error);
@@ -84,11 +84,11 @@ class Scene {
       rebalanceTimeoutMs: REBALANCE_MS,
       protocolType: "consumer",
       protocols: [{ name: "range", metadata: bytesOf(who) }],
-      canRepeat: false,
+      supportsMemberIdRequired: false,
       canSkipAssignment: false,
       ...options,
     };
-    this.#ask<Joined>(who, (reply) => this.group.join(request, reply, this.nowMs));
+    this.#dispatch<Joined>(who, (reply) => this.group.join(request, reply, this.nowMs));
   }
 
   sync(who: string, { memberId, generation, members }: Joined, instanceId: string | null = null) {
@@ -97,32 +97,32 @@ class Scene {
       assignment: bytesOf(`${member.memberId} in ${generation}`),
     }));
     const request = { memberId, generation, instanceId, protocol: null, protocolType: null };
-    this.#ask<Synced>(
+    this.#dispatch<Synced>(
       who,
       (reply) => this.group.sync({ ...request, assignments }, reply, this.nowMs),
     );
   }
 
   joined(who: string): Joined {
-    const answer = this.answers.get(who);
-    assert.ok(typeof answer === "object" && "memberId" in answer, `${who}: ${answer}`);
-    return answer;
+    const response = this.responses.get(who);
+    assert.ok(typeof response === "object" && "memberId" in response, `${who}: ${response}`);
+    return response;
   }
 
   assigned(who: string): string {
-    const answer = this.answers.get(who);
-    assert.ok(typeof answer === "object" && "assignment" in answer, `${who}: ${answer}`);
-    return textOf(answer.assignment);
+    const response = this.responses.get(who);
+    assert.ok(typeof response === "object" && "assignment" in response, `${who}: ${response}`);
+    return textOf(response.assignment);
   }
 
-  /** The storage has done what it was asked to. Returns the last record. */
+  /** Completes the pending writes. Returns the last record. */
   store(error: unknown = null): SavedClassic {
     const all = this.saved.splice(0);
     for (const { done } of all) done(error);
     return JSON.parse(all.at(-1)!.record);
   }
 
-  /** What a member is told that commits. "": it was allowed. */
+  /** Returns the error for a member's offset commit, or "" if it is allowed. */
   commit({ generation, memberId }: { generation: number; memberId: string }): string {
     try {
       this.group.mustAllowCommit({ generation, memberId, instanceId: null }, this.nowMs);
@@ -142,7 +142,7 @@ class Scene {
   }
 }
 
-/** Two members, a and b, that have their assignments. */
+/** Returns a stable group with the members a and b. */
 function stableScene(): { scene: Scene; a: Joined; b: Joined; saved: SavedClassic } {
   const scene = new Scene();
   scene.join("a");
@@ -157,19 +157,19 @@ function stableScene(): { scene: Scene; a: Joined; b: Joined; saved: SavedClassi
   return { scene, a, b, saved };
 }
 
-Deno.test("ClassicGroup gives members their assignments when these are saved", () => {
+Deno.test("ClassicGroup sends assignments only after they are persisted", () => {
   const scene = new Scene();
   scene.join("a");
   const alone = scene.joined("a");
   assert.deepEqual([alone.generation, alone.leader], [1, alone.memberId]);
   scene.sync("a", alone);
-  assert.equal(scene.answers.has("a"), false);
+  assert.equal(scene.responses.has("a"), false);
   scene.store();
   assert.equal(scene.assigned("a"), "a-1 in 1");
 
   scene.join("b");
   assert.equal(scene.heartbeat(alone), "rebalancing");
-  assert.equal(scene.answers.has("b"), false, "it waits for a");
+  assert.equal(scene.responses.has("b"), false, "it waits for a");
   scene.join("a", { memberId: alone.memberId });
   const a = scene.joined("a"), b = scene.joined("b");
   assert.deepEqual(a.members.map(({ metadata }) => textOf(metadata)), ["a", "b"]);
@@ -184,27 +184,27 @@ Deno.test("ClassicGroup gives members their assignments when these are saved", (
   assert.equal(scene.commit({ generation: -1, memberId: "" }), "unknownMember");
 });
 
-Deno.test("ClassicGroup lets members join again if their assignments can't be saved", () => {
+Deno.test("ClassicGroup rebalances if the assignments can't be persisted", () => {
   const scene = new Scene();
   scene.join("a");
   scene.sync("a", scene.joined("a"));
   scene.store(new Error("disk full"));
-  assert.deepEqual([scene.answers.get("a"), scene.state], ["unavailable", "joining"]);
+  assert.deepEqual([scene.responses.get("a"), scene.state], ["unavailable", "joining"]);
 });
 
-Deno.test("ClassicGroup gives the first members time to join together", () => {
+Deno.test("ClassicGroup delays the first rebalance to wait for more members", () => {
   const scene = new Scene({ initialDelayMs: 3000 });
   scene.join("a");
   scene.pass(2000);
   scene.join("b");
   scene.pass(2000);
-  assert.equal(scene.answers.size, 0, "another one has come, so it waits once more");
+  assert.equal(scene.responses.size, 0, "another one has come, so it waits once more");
   scene.pass(2000);
   assert.equal(scene.joined("a").members.length, 2);
   assert.equal(scene.joined("b").generation, 1);
 });
 
-Deno.test("ClassicGroup waits no longer for more members than the rebalance timeout", () => {
+Deno.test("ClassicGroup limits the initial delay to the rebalance timeout", () => {
   const scene = new Scene({ initialDelayMs: 3000 });
   for (let i = 0; i < 5; i++) {
     scene.join(`${i}`, { rebalanceTimeoutMs: 7000 });
@@ -213,7 +213,7 @@ Deno.test("ClassicGroup waits no longer for more members than the rebalance time
   assert.equal(scene.joined("0").members.length, 5);
 });
 
-Deno.test("ClassicGroup goes on without a member that dies in any state", async (t) => {
+Deno.test("ClassicGroup removes a member that fails in any state", async (t) => {
   await t.step("stable: after its session timeout", () => {
     const { scene, a, b } = stableScene();
     scene.pass(SESSION_MS - 1);
@@ -224,18 +224,18 @@ Deno.test("ClassicGroup goes on without a member that dies in any state", async 
     assert.deepEqual(scene.joined("a").members.length, 1);
     assert.equal(scene.commit(b), "unknownMember");
   });
-  await t.step("joining: the others wait for it no longer than its session", () => {
+  await t.step("joining: the others wait until its session expires", () => {
     const { scene, a } = stableScene();
     scene.join("c");
     scene.join("a", { memberId: a.memberId });
     scene.pass(SESSION_MS);
     assert.deepEqual(scene.joined("a").members.length, 2);
   });
-  await t.step("joining: one that only sends heartbeats is dropped at the end of the time", () => {
+  await t.step("joining: a member that only sends heartbeats is removed at the timeout", () => {
     const { scene, a, b } = stableScene();
     scene.join("a", { memberId: a.memberId });
     for (let ms = 0; ms < REBALANCE_MS; ms += SESSION_MS / 2) {
-      assert.equal(scene.answers.has("a"), false);
+      assert.equal(scene.responses.has("a"), false);
       assert.equal(scene.heartbeat(b), "rebalancing");
       scene.pass(SESSION_MS / 2);
     }
@@ -247,11 +247,11 @@ Deno.test("ClassicGroup goes on without a member that dies in any state", async 
     scene.join("b", { memberId: b.memberId });
     scene.sync("b", scene.joined("b"));
     scene.pass(SESSION_MS);
-    assert.equal(scene.answers.get("b"), "rebalancing");
+    assert.equal(scene.responses.get("b"), "rebalancing");
     scene.join("b", { memberId: b.memberId });
     assert.deepEqual(scene.joined("b").leader, b.memberId);
   });
-  await t.step("all of them: the group is empty, and anybody may move its offsets", () => {
+  await t.step("all members: the group becomes empty, and any client may commit offsets", () => {
     const { scene, a } = stableScene();
     scene.pass(SESSION_MS);
     assert.equal(scene.state, "empty");
@@ -261,7 +261,7 @@ Deno.test("ClassicGroup goes on without a member that dies in any state", async 
   });
 });
 
-Deno.test("ClassicGroup doesn't remove members that wait for others", () => {
+Deno.test("ClassicGroup doesn't expire members with a pending request", () => {
   const scene = new Scene();
   scene.join("a", { rebalanceTimeoutMs: 10 * SESSION_MS });
   const a = scene.joined("a");
@@ -278,22 +278,22 @@ Deno.test("ClassicGroup doesn't remove members that wait for others", () => {
   assert.equal(scene.joined("a").members.length, 2);
 });
 
-Deno.test("ClassicGroup goes on at another coordinator, which has what was saved", async (t) => {
-  await t.step("stable: members notice nothing", () => {
+Deno.test("ClassicGroup resumes from its persisted state after a coordinator failover", async (t) => {
+  await t.step("stable: members continue without a rebalance", () => {
     const { scene, a, b, saved } = stableScene();
     scene.moveTo(saved);
     assert.deepEqual([scene.heartbeat(a), scene.commit(b)], ["", ""]);
     scene.sync("b", b);
     assert.equal(scene.assigned("b"), `${b.memberId} in ${b.generation}`);
   });
-  await t.step("joining: who waits asks the next one", () => {
+  await t.step("joining: waiting members retry on the new coordinator", () => {
     const { scene, a, b, saved } = stableScene();
     scene.join("c");
     scene.moveTo(saved);
-    assert.equal(scene.answers.get("c"), "unavailable");
+    assert.equal(scene.responses.get("c"), "unavailable");
     assert.deepEqual([scene.heartbeat(a), scene.commit(b)], ["", ""]);
   });
-  await t.step("syncing: a generation whose assignments aren't saved never was", () => {
+  await t.step("syncing: a generation without persisted assignments is discarded", () => {
     const { scene, a, b, saved } = stableScene();
     scene.join("a", { memberId: a.memberId });
     scene.join("b", { memberId: b.memberId });
@@ -302,7 +302,7 @@ Deno.test("ClassicGroup goes on at another coordinator, which has what was saved
     assert.equal(scene.commit(lost), "illegalGeneration");
     assert.equal(scene.commit(a), "");
   });
-  await t.step("saved, but not answered: members ask again", () => {
+  await t.step("persisted, but no response was sent: members retry", () => {
     const { scene, a, b } = stableScene();
     scene.join("a", { memberId: a.memberId });
     scene.join("b", { memberId: b.memberId });
@@ -313,13 +313,13 @@ Deno.test("ClassicGroup goes on at another coordinator, which has what was saved
     assert.equal(scene.commit(b), "illegalGeneration", "an old generation commits late");
     scene.sync("a", next);
     assert.equal(scene.assigned("a"), `${a.memberId} in ${next.generation}`);
-    // The old coordinator learns that its record is durable. Nobody listens any more.
+    // The old coordinator's write completes, but no request is waiting for it.
     scene.store();
     assert.equal(scene.state, "stable");
   });
 });
 
-Deno.test("ClassicGroup gives new members an id first, and waits for them to use it", () => {
+Deno.test("ClassicGroup issues an id to a new member, and waits for it to rejoin", () => {
   const scene = new Scene();
   const idOf = (clientId: string) => {
     try {
@@ -332,7 +332,7 @@ Deno.test("ClassicGroup gives new members an id first, and waits for them to use
           protocolType: "consumer",
           sessionTimeoutMs: SESSION_MS,
           rebalanceTimeoutMs: REBALANCE_MS,
-          canRepeat: true,
+          supportsMemberIdRequired: true,
           canSkipAssignment: false,
           protocols: [{ name: "range", metadata: bytesOf("") }],
         },
@@ -347,15 +347,15 @@ Deno.test("ClassicGroup gives new members an id first, and waits for them to use
   };
   const a = idOf("a"), b = idOf("b");
   scene.join("a", { memberId: a });
-  assert.equal(scene.answers.size, 0, "b is coming");
+  assert.equal(scene.responses.size, 0, "b is coming");
   scene.join("b", { memberId: b });
   assert.deepEqual([scene.joined("a").memberId, scene.joined("a").members.length], [a, 2]);
   scene.join("c", { memberId: "unknown" });
-  assert.equal(scene.answers.get("c"), "unknownMember");
+  assert.equal(scene.responses.get("c"), "unknownMember");
   idOf("gone");
   scene.join("a", { memberId: a, protocols: [{ name: "range", metadata: bytesOf("new") }] });
   scene.join("b", { memberId: b });
-  assert.equal(scene.answers.has("a"), false);
+  assert.equal(scene.responses.has("a"), false);
   scene.pass(SESSION_MS);
   assert.equal(scene.joined("a").members.length, 2);
 });
@@ -367,7 +367,7 @@ Deno.test("ClassicGroup lets a static member restart without a rebalance", () =>
   scene.sync("s", first, "one");
   scene.store();
   scene.join("s", { instanceId: "one", canSkipAssignment: true });
-  assert.equal(scene.answers.has("s"), false, "its new id must be saved");
+  assert.equal(scene.responses.has("s"), false, "its new id must be saved");
   const saved = scene.store();
   const second = scene.joined("s");
   assert.notEqual(second.memberId, first.memberId);
@@ -382,9 +382,9 @@ Deno.test("ClassicGroup lets a static member restart without a rebalance", () =>
   scene.sync("s", second, "one");
   assert.equal(scene.assigned("s"), `${first.memberId} in 1`);
   scene.sync("old", first, "one");
-  assert.equal(scene.answers.get("old"), "fencedInstance");
+  assert.equal(scene.responses.get("old"), "fencedInstance");
 
-  // A client of an older version is told that somebody else leads, so it assigns nothing.
+  // The response to an older client names another leader, so it computes no assignment.
   scene.join("s", { instanceId: "one" });
   scene.store();
   assert.equal(scene.joined("s").leader, second.memberId);
@@ -392,7 +392,7 @@ Deno.test("ClassicGroup lets a static member restart without a rebalance", () =>
   assert.equal(scene.state, "empty");
 });
 
-Deno.test("ClassicGroup uses the protocol that most members prefer, of those that all know", () => {
+Deno.test("ClassicGroup selects the most preferred protocol among those that all members support", () => {
   const scene = new Scene({ initialDelayMs: 1 });
   const protocols = (...names: string[]) => ({
     protocols: names.map((name) => ({ name, metadata: bytesOf(name) })),
@@ -401,28 +401,28 @@ Deno.test("ClassicGroup uses the protocol that most members prefer, of those tha
   scene.join("b", protocols("robin", "range"));
   scene.join("c", protocols("robin", "range", "sticky"));
   scene.join("d", protocols("other"));
-  assert.equal(scene.answers.get("d"), "inconsistentProtocol");
+  assert.equal(scene.responses.get("d"), "inconsistentProtocol");
   scene.join("d", { protocolType: "connect" });
-  assert.equal(scene.answers.get("d"), "inconsistentProtocol");
+  assert.equal(scene.responses.get("d"), "inconsistentProtocol");
   scene.pass(2);
   assert.equal(scene.joined("a").protocol, "robin");
   scene.join("d", { sessionTimeoutMs: 5999 });
-  assert.equal(scene.answers.get("d"), "invalidSessionTimeout");
+  assert.equal(scene.responses.get("d"), "invalidSessionTimeout");
 });
 
-Deno.test("ClassicGroup takes no longer subscriptions than fit into its record, also of members that join again", () => {
+Deno.test("ClassicGroup rejects member metadata above the record size limit, also on a rejoin", () => {
   const { scene, a } = stableScene();
   const protocols = (bytes: number) => [{ name: "range", metadata: new Uint8Array(bytes) }];
   scene.join("a", { memberId: a.memberId, protocols: protocols(GROUP_BYTES_MAX) });
-  assert.deepEqual([scene.answers.get("a"), scene.state], ["full", "stable"]);
+  assert.deepEqual([scene.responses.get("a"), scene.state], ["full", "stable"]);
   scene.join("s", { instanceId: "s", protocols: protocols(GROUP_BYTES_MAX / 2) });
   scene.join("s", { instanceId: "s", protocols: protocols(GROUP_BYTES_MAX) });
-  assert.equal(scene.answers.get("s"), "full");
+  assert.equal(scene.responses.get("s"), "full");
   scene.join("s", { instanceId: "s", protocols: protocols(GROUP_BYTES_MAX / 2 + 1) });
-  assert.notEqual(scene.answers.get("s"), "full", "it replaces the last one");
+  assert.notEqual(scene.responses.get("s"), "full", "it replaces the last one");
 });
 
-Deno.test("ClassicGroup keeps no long lists of protocols, and no long names", () => {
+Deno.test("ClassicGroup rejects too many protocols and oversized protocol names", () => {
   const { scene } = stableScene();
   const metadata = new Uint8Array(0);
   const range = { name: "range", metadata };
@@ -430,6 +430,6 @@ Deno.test("ClassicGroup keeps no long lists of protocols, and no long names", ()
     const others of [Array(1e6).fill(range), [{ name: "x".repeat(GROUP_BYTES_MAX), metadata }]]
   ) {
     scene.join("b", { protocols: [range, ...others] });
-    assert.equal(scene.answers.get("b"), "full");
+    assert.equal(scene.responses.get("b"), "full");
   }
 });

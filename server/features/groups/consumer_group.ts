@@ -1,16 +1,16 @@
 /**
- * A consumer group by the protocol of KIP-848: a pure state machine. The coordinator decides who consumes what, and each
- * member follows with its heartbeats, without waiting for the others:
+ * A consumer group that uses the consumer protocol (KIP-848), as a pure state machine. The coordinator computes the
+ * target assignment. Each member converges to it through its heartbeats, without a group-wide barrier:
  *
- * 1. Who joins, leaves or subscribes to something else changes the target assignment. That begins a new epoch.
- * 2. A member that has partitions which others shall have is told so by its next heartbeat. It stays in its epoch.
- * 3. When it no longer owns them, it enters the new epoch.
- * 4. A member in the new epoch gets its partitions as soon as nobody else has them.
+ * 1. A join, a leave or a subscription change updates the target assignment and increments the group epoch.
+ * 2. The next heartbeat response tells a member which partitions to revoke. The member stays in its epoch.
+ * 3. Once the member has revoked them, it advances to the group epoch.
+ * 4. A member in the group epoch receives its new partitions as soon as their previous owners have revoked them.
  *
- * ⛔ A partition has at most one owner, and only that one commits offsets for it. So nobody is told of a partition
- * before the change of owner is durable: the next coordinator must know it, too.
+ * ⛔ A partition has at most one owner, and only the owner commits offsets for it. So a member receives a partition only
+ * after the change of ownership is durable, because the next coordinator must enforce it, too.
  *
- * Text clients use the same protocol.
+ * Clients other than Kafka's use the same protocol.
  *
  * @module
  */
@@ -42,71 +42,71 @@ import {
   type MemberIdentity,
   type MemberOfGeneration,
   MEMBERS_MAX,
-  mostNamed,
+  mostFrequent,
   type Reply,
 } from "./group.ts";
 import { GroupError, unsaved } from "./group_error.ts";
 
-/** The time between two heartbeats of a member that waits for partitions which others give up, milliseconds. */
+/** Heartbeat interval of a member that waits for other members to revoke partitions, in milliseconds. */
 const WAITING_HEARTBEAT_MS = 500;
 
 /**
- * Sharing the partitions of a large group takes long, so it isn't done anew for each of many members that come together:
- * there is a pause for each member beyond so many, milliseconds.
+ * Minimum interval between two assignments: `msPerMember` for each member beyond `fromMembers`. Computing the
+ * assignment of a large group is expensive, so a burst of joins must not trigger one computation per member.
  */
-const PAUSE = { fromMembers: 100, msPerMember: 0.5 };
+const ASSIGNMENT_DELAY = { fromMembers: 100, msPerMember: 0.5 };
 
 const ALL: TopicFilter = () => true;
 
-/** Instead of an epoch: the member joins. */
-export const JOINS = 0;
-/** Instead of an epoch: the member leaves. */
-export const LEAVES = -1;
-/** Instead of an epoch: a static member leaves, and will come back soon. It keeps its partitions. */
-export const RESTARTS = -2;
+/** The member epoch of a request to join the group. */
+export const JOIN_EPOCH = 0;
+/** The member epoch of a request to leave the group. */
+export const LEAVE_EPOCH = -1;
+/** The member epoch with which a static member leaves temporarily. It keeps its partitions. */
+export const STATIC_LEAVE_EPOCH = -2;
 
-/** A heartbeat. `null`: the same as before. */
+/** A ConsumerGroupHeartbeat request. A `null` field is unchanged since the previous heartbeat. */
 export interface ConsumerHeartbeat extends MemberIdentity {
   readonly clientId: string;
   readonly clientHost: string;
   readonly epoch: number;
-  /** How long it may take to give up partitions. */
+  /** Maximum time that the member may take to revoke partitions. */
   readonly rebalanceTimeoutMs: number | null;
   readonly topics: readonly string[] | null;
-  /** A regular expression for names of topics; "": none. */
+  /** A regular expression for topic names, or "" for none. */
   readonly pattern: string | null;
   readonly assignor: string | null;
-  /** The partitions that it has now. */
+  /** The partitions that the member currently owns. */
   readonly owned: readonly PartitionId[] | null;
-  /** Which topics the regular expression can find for the member's user. Without this: all. */
+  /** Restricts the regular expression to topics that the member's user is authorized for. Default: all topics. */
   readonly isVisible?: TopicFilter;
 }
 
-/** Says whether a user may see a topic. Another function stands for other rights. */
+/** Returns whether a user may describe a topic. Filters are compared by identity: changed ACLs need a new filter. */
 export type TopicFilter = (topic: string) => boolean;
 
-/** What a member is told. */
+/** A ConsumerGroupHeartbeat response. */
 export interface HeartbeatResult {
   readonly memberId: string;
   readonly epoch: number;
-  /** When the next heartbeat should come. */
+  /** Interval until the member's next heartbeat. */
   readonly heartbeatMs: number;
-  /** The partitions that it may consume; `null`: the same as before. */
+  /** The member's assignment, or `null` if it is unchanged. */
   readonly partitions: readonly PartitionId[] | null;
 }
 
-/** The topics of the cluster, as the group sees them. */
+/** A group's view of the cluster's topics. */
 export interface GroupTopics {
-  /** Grows whenever the answers of the other methods may have changed. */
+  /** Increases whenever the results of the other methods may have changed. */
   readonly version: number;
   find(name: string): SubscribedTopic | undefined;
-  /** The names of the topics that match a regular expression; `null`: they aren't known yet. */
+  /** Returns the names of the topics that match a regular expression, or `null` if it isn't resolved yet. */
   matching(pattern: string): readonly string[] | null;
 }
 
 /**
- * The state of the group, as its coordinator saves it for the next one. Who shall own what isn't in it: the next coordinator
- * computes it again.
+ * The persisted state of a consumer protocol group. It excludes the target assignment, which the next coordinator
+ * recomputes.
  */
 export interface SavedConsumers {
   readonly kind: "consumer";
@@ -114,24 +114,24 @@ export interface SavedConsumers {
   readonly members: readonly SavedConsumer[];
 }
 
-/** One member. */
+/** The persisted state of a member. */
 export interface SavedConsumer extends Readonly<MemberInfo> {
   readonly topics: readonly string[];
   readonly pattern: string;
   readonly assignor: string;
   readonly epoch: number;
-  /** Its partitions, with the epochs since which it owns them. */
+  /** The member's partitions, each with the epoch in which it was assigned. */
   readonly partitions: readonly (readonly [id: PartitionId, since: number])[];
 }
 
-/** What the machine is made from. */
+/** Dependencies of a {@link ConsumerGroup}. */
 export interface ConsumerGroupParts extends GroupParts<SavedConsumers> {
   readonly topics: GroupTopics;
-  /** The settings that the group was given, if any. */
+  /** Returns the group's explicit settings, if any. */
   readonly settings?: () => SettingValues | undefined;
 }
 
-/** What a member subscribes to. */
+/** A member's subscription. */
 interface Subscription {
   readonly topics: readonly string[];
   readonly pattern: string;
@@ -139,27 +139,27 @@ interface Subscription {
 
 interface Member extends MemberInfo {
   subscription: Subscription;
-  /** See {@link ConsumerHeartbeat}. `null`: it has sent no heartbeat to this coordinator. */
+  /** See {@link ConsumerHeartbeat}. `null` until the member sends a heartbeat to this coordinator. */
   isVisible: TopicFilter | null;
-  /** What it subscribes to, as far as it exists. */
+  /** The existing topics that match the subscription. */
   topics: readonly SubscribedTopic[];
   assignor: string;
-  /** {@link RESTARTS} while it does. */
+  /** The member epoch. It is {@link STATIC_LEAVE_EPOCH} while a static member has left temporarily. */
   epoch: number;
-  /** The partitions that it owns, with the epochs since which it does. */
+  /** The partitions that the member owns, each with the epoch in which it was assigned. */
   readonly partitions: Map<PartitionId, number>;
-  /** What it shall own. */
+  /** The member's target assignment. */
   target: ReadonlySet<PartitionId>;
-  /** Some of that belongs to others yet. */
+  /** Whether other members still own partitions of the target assignment. */
   isWaiting: boolean;
-  /** What it was told last; `null`: unknown. */
-  told: ReadonlySet<PartitionId> | null;
+  /** The assignment in the last response, or `null` if unknown. */
+  lastSent: ReadonlySet<PartitionId> | null;
   expiresMs: number;
-  /** When it is removed unless it has given up what isn't its own anymore. */
+  /** Deadline for revoking partitions. A member that misses it is removed. */
   revokeByMs: number;
 }
 
-/** One group. Requests that can't be done throw a {@link GroupError}. */
+/** Owns the members and the assignment of one group. The coordinator calls it. Rejections throw {@link GroupError}. */
 export class ConsumerGroup implements Group {
   readonly kind = "consumer";
   readonly protocolType = CONSUMER;
@@ -168,21 +168,21 @@ export class ConsumerGroup implements Group {
   readonly #members: GroupMembers<Member>;
   readonly #owners: Map<PartitionId, Member> = new Map();
   #epoch: number;
-  /** As of when the members' topics were looked up. */
+  /** The {@link GroupTopics.version} at which the subscriptions were last resolved. */
   #topicsVersion = -1;
   #patterns: Set<string> = new Set();
-  /** Something has changed since the targets were computed. */
+  /** Whether the target assignment must be recomputed. */
   #isOutdated = false;
-  /** When they may be computed again. */
-  #targetableMs = -Infinity;
+  /** Earliest time at which the target assignment may be recomputed. */
+  #nextAssignmentMs = -Infinity;
   #deadlineMs = Infinity;
   #wasUsed: boolean;
   #isUnsaved = false;
   #isSaving = false;
-  /** Called when all that has changed is durable. */
+  /** Callbacks to run when all changes so far are durable. */
   #waiting: ((error: Error | null) => void)[] = [];
 
-  /** `generation`: that of the group of the other kind that was here before. */
+  /** @param generation The last generation of the classic group that this group replaces. */
   constructor(parts: ConsumerGroupParts, generation: number = 0) {
     this.id = parts.groupId;
     this.#parts = parts;
@@ -191,7 +191,7 @@ export class ConsumerGroup implements Group {
     this.#wasUsed = generation > 0;
   }
 
-  /** Continues where the last coordinator has saved the group. Its members go on as if nothing had happened. */
+  /** Restores the group from its persisted state. Members continue without rejoining. */
   static restore(parts: ConsumerGroupParts, record: SavedConsumers, nowMs: number): ConsumerGroup {
     const group = new ConsumerGroup(parts, record.epoch - 1);
     for (const { partitions, topics, pattern, ...saved } of record.members) {
@@ -203,7 +203,7 @@ export class ConsumerGroup implements Group {
         partitions: new Map(partitions),
         target: new Set(partitions.map(([id]) => id)),
         isWaiting: false,
-        told: null,
+        lastSent: null,
         expiresMs: nowMs + group.#sessionMs,
         revokeByMs: Infinity,
       });
@@ -242,7 +242,7 @@ export class ConsumerGroup implements Group {
     return this.isUnused && !this.#wasUsed;
   }
 
-  /** Maybe nothing is due then: heartbeats don't move it. */
+  /** A lower bound for the next timeout. Heartbeats don't update it, so a tick may find nothing to do. */
   get deadlineMs(): number {
     return this.#deadlineMs;
   }
@@ -260,14 +260,14 @@ export class ConsumerGroup implements Group {
     ]));
   }
 
-  /** How most members want partitions to be shared. */
+  /** The assignor that most members prefer. */
   get assignor(): Assignor {
     const names = this.#members.values().map(({ assignor }) => assignor);
-    const name = mostNamed(names.filter((assignor) => assignor !== ""));
+    const name = mostFrequent(names.filter((assignor) => assignor !== ""));
     return ASSIGNORS.find((assignor) => assignor === name) ?? ASSIGNORS[0]!;
   }
 
-  /** What is saved. */
+  /** The state to persist. */
   get record(): SavedConsumers {
     return {
       kind: "consumer",
@@ -286,32 +286,32 @@ export class ConsumerGroup implements Group {
     return describeConsumers(this, nameOf);
   }
 
-  /** What a member shall own when the group is stable. */
+  /** Returns a member's target assignment. */
   targetOf(memberId: string): Iterable<PartitionId> {
     return this.#members.get(memberId)?.target ?? [];
   }
 
-  /** A member joins, leaves, or says that it is there. It is answered when what it is told is durable. */
+  /** Handles a heartbeat, which may also join or leave the group. Responds once the resulting state is durable. */
   heartbeat(request: ConsumerHeartbeat, reply: Reply<HeartbeatResult>, nowMs: number): void {
     mustBeValid(request);
     const { epoch } = request;
-    if (epoch < JOINS) {
+    if (epoch < JOIN_EPOCH) {
       const member = this.#members.mustFind(request);
-      if (epoch === LEAVES) this.#removeAll((each) => each === member, nowMs);
-      else this.#pause(member, nowMs);
-      const answer = { memberId: member.id, epoch, heartbeatMs: 0, partitions: null };
-      return this.#whenSaved((error) => reply(error ?? answer));
+      if (epoch === LEAVE_EPOCH) this.#removeAll((each) => each === member, nowMs);
+      else this.#leaveTemporarily(member, nowMs);
+      const response = { memberId: member.id, epoch, heartbeatMs: 0, partitions: null };
+      return this.#whenSaved((error) => reply(error ?? response));
     }
-    const member = epoch === JOINS ? this.#join(request) : this.#members.mustFind(request);
-    const isCurrent = epoch === JOINS || this.#takeEpoch(member, request);
+    const member = epoch === JOIN_EPOCH ? this.#join(request) : this.#members.mustFind(request);
+    const isCurrent = epoch === JOIN_EPOCH || this.#validateEpoch(member, request);
     member.expiresMs = nowMs + this.#sessionMs;
     this.#deadlineMs = Math.min(this.#deadlineMs, member.expiresMs);
     this.#update(member, request);
-    if (this.#isOutdated) this.#maybeRetarget(nowMs);
+    if (this.#isOutdated) this.#maybeUpdateTarget(nowMs);
     const owned = request.owned === null ? null : new Set(request.owned);
     if (isCurrent) this.#reconcile(member, { owned, nowMs });
-    const answer = this.#responseTo(member, owned);
-    this.#whenSaved((error) => reply(error ?? answer));
+    const response = this.#responseTo(member, owned);
+    this.#whenSaved((error) => reply(error ?? response));
   }
 
   leave(identity: MemberIdentity, nowMs: number): void {
@@ -327,14 +327,14 @@ export class ConsumerGroup implements Group {
   }
 
   /**
-   * ⛔ A member commits what it owns, and has owned since the epoch that it names: a partition may have been given to
-   * others meanwhile, and back. In its present epoch it may also commit what nobody owns.
+   * ⛔ A member may commit for a partition only if it has owned it continuously since the epoch in the request. The
+   * partition may have moved to another member and back. In its current epoch it may also commit unowned partitions.
    *
    * @throws {GroupError}
    */
   mustOwn({ generation, memberId }: MemberOfGeneration, partition: PartitionId): void {
     const member = this.#members.get(memberId);
-    if (member === undefined) return; // nobody is in the group
+    if (member === undefined) return; // the group is empty
     const since = member.partitions.get(partition);
     const isAllowed = since === undefined
       ? !this.#owners.has(partition) && generation >= member.epoch
@@ -349,7 +349,7 @@ export class ConsumerGroup implements Group {
     }
   }
 
-  /** Removes members that are silent, or don't give up what others shall have. */
+  /** Removes members whose session or rebalance timeout has expired. */
   tick(nowMs: number): void {
     const isDue = ({ expiresMs, revokeByMs }: Member) => Math.min(expiresMs, revokeByMs) <= nowMs;
     this.#removeAll(isDue, nowMs);
@@ -373,7 +373,7 @@ export class ConsumerGroup implements Group {
     }
     const known = this.#members.get(id);
     if (known !== undefined) {
-      known.told = null;
+      known.lastSent = null;
       return known;
     }
     this.#mustHaveCapacity({ topics: request.topics ?? [], pattern: request.pattern ?? "" });
@@ -383,10 +383,10 @@ export class ConsumerGroup implements Group {
     return member;
   }
 
-  /** A new process takes the place of a static member that has left for a moment. */
+  /** Replaces a static member that has left temporarily with its new instance. */
   #replace(old: Member, request: ConsumerHeartbeat): Member {
-    if (old.epoch !== RESTARTS) {
-      const text = `the instance id ${old.instanceId} is in use by another member of ${this.id}`;
+    if (old.epoch !== STATIC_LEAVE_EPOCH) {
+      const text = `instance id ${old.instanceId} is in use by another member of group ${this.id}`;
       throw new GroupError("unreleasedInstance", text);
     }
     const member = { ...memberFrom(request), target: old.target };
@@ -397,30 +397,30 @@ export class ConsumerGroup implements Group {
     return member;
   }
 
-  #pause(member: Member, nowMs: number): void {
-    member.epoch = RESTARTS;
+  #leaveTemporarily(member: Member, nowMs: number): void {
+    member.epoch = STATIC_LEAVE_EPOCH;
     member.expiresMs = nowMs + this.#sessionMs;
     member.revokeByMs = Infinity;
     this.#isUnsaved = true;
   }
 
   /**
-   * Returns whether the member has heard what it was told last. Otherwise the answer was lost, and it is told again.
-   * ⛔ Then it may not have heard of partitions that it doesn't name: they aren't given up.
+   * Validates the epoch, and returns whether the member received the last response. A lost response is sent again.
+   * ⛔ In that case the request may omit partitions that the member never learned about. They must not count as revoked.
    */
-  #takeEpoch(member: Member, { epoch, owned }: ConsumerHeartbeat): boolean {
-    if (epoch > this.#epoch || member.epoch === RESTARTS) throw this.#fenced(member, epoch);
+  #validateEpoch(member: Member, { epoch, owned }: ConsumerHeartbeat): boolean {
+    if (epoch > this.#epoch || member.epoch === STATIC_LEAVE_EPOCH) throw this.#fenced(member, epoch);
     if (epoch < member.epoch) {
       const isLost = owned?.every((partition) => member.partitions.has(partition)) ?? false;
       if (!isLost) throw this.#fenced(member, epoch);
       return false;
     }
-    // The last coordinator has told it a newer epoch, which it saved only where partitions changed hands.
+    // The previous coordinator may have sent a newer epoch. It persisted epochs only with changes of ownership.
     member.epoch = epoch;
     return true;
   }
 
-  /** Takes over what the member says about itself. */
+  /** Updates the member's client details and subscription from the request. */
   #update(member: Member, request: ConsumerHeartbeat): void {
     member.clientId = request.clientId;
     member.clientHost = request.clientHost;
@@ -441,14 +441,14 @@ export class ConsumerGroup implements Group {
     const canDescribeOthers = pattern !== "" && isVisible !== member.isVisible;
     member.isVisible = isVisible;
     const isOld = this.#topicsVersion !== this.#parts.topics.version;
-    if (isChanged || canDescribeOthers || member.epoch === JOINS || isOld) this.#isOutdated = true;
+    if (isChanged || canDescribeOthers || member.epoch === JOIN_EPOCH || isOld) this.#isOutdated = true;
   }
 
   #lookUpTopics(): void {
     const { topics: source } = this.#parts;
     this.#topicsVersion = source.version;
     this.#patterns = new Set();
-    // Members with the same subscription and rights share the result.
+    // Members with the same subscription and ACLs share the result.
     const found = new Map<TopicFilter, Map<string, readonly SubscribedTopic[]>>();
     for (const member of this.#members.values()) {
       const { pattern, topics } = member.subscription;
@@ -468,21 +468,21 @@ export class ConsumerGroup implements Group {
     }
   }
 
-  /** ⛔ Until a member says who it is, it keeps the topics that it has, and gets no others: they may be secret. */
+  /** ⛔ A restored member's ACLs are unknown until its next heartbeat. So it keeps its topics and matches no others. */
   #ownedBy({ partitions }: Member): TopicFilter {
     const ids = new Set([...partitions.keys()].map((id) => parsePartitionId(id).topicId));
     return (name) => ids.has(this.#parts.topics.find(name)?.id ?? "");
   }
 
-  /** Computes who shall own what. If that changes, a new epoch begins. */
-  #maybeRetarget(nowMs: number): void {
-    if (nowMs < this.#targetableMs) return;
-    // ⛔ Otherwise members would have to give up topics only because a new coordinator doesn't know them yet.
+  /** Recomputes the target assignment, and increments the group epoch if it has changed. */
+  #maybeUpdateTarget(nowMs: number): void {
+    if (nowMs < this.#nextAssignmentMs) return;
+    // ⛔ Wait until all patterns are resolved. Otherwise a coordinator failover would revoke the matching topics.
     if ([...this.#patterns].some((pattern) => this.#parts.topics.matching(pattern) === null)) {
       return;
     }
-    const more = Math.max(0, this.#members.size - PAUSE.fromMembers);
-    this.#targetableMs = nowMs + more * PAUSE.msPerMember;
+    const more = Math.max(0, this.#members.size - ASSIGNMENT_DELAY.fromMembers);
+    this.#nextAssignmentMs = nowMs + more * ASSIGNMENT_DELAY.msPerMember;
     this.#isOutdated = false;
     this.#lookUpTopics();
     const members = [...this.#members.values()];
@@ -505,8 +505,8 @@ export class ConsumerGroup implements Group {
   ): void {
     if (member.epoch === this.#epoch && !member.isWaiting) return;
     const surplus = [...member.partitions.keys()].filter((each) => !member.target.has(each));
-    const isKept = surplus.some((partition) => owned === null || owned.has(partition));
-    if (isKept) {
+    const isRevoking = surplus.some((partition) => owned === null || owned.has(partition));
+    if (isRevoking) {
       member.revokeByMs = Math.min(member.revokeByMs, nowMs + member.rebalanceTimeoutMs);
       this.#deadlineMs = Math.min(this.#deadlineMs, member.revokeByMs);
       return;
@@ -522,7 +522,7 @@ export class ConsumerGroup implements Group {
     }
   }
 
-  /** A member without a heartbeat for so long is removed. */
+  /** The session timeout. A member that sends no heartbeat within it is removed. */
   get #sessionMs(): number {
     return valueOf(GROUP_SETTINGS.consumerSessionMs, this.#parts.settings?.() ?? {});
   }
@@ -537,11 +537,11 @@ export class ConsumerGroup implements Group {
     const partitions = new Set(
       [...member.partitions.keys()].filter((partition) => member.target.has(partition)),
     );
-    // If it has something else, it has missed an answer.
+    // A member that reports different partitions has missed a response.
     const hasMissed = owned !== null && !areSame(partitions, owned);
-    const isNews = hasMissed || member.told === null || !areSame(partitions, member.told);
-    member.told = partitions;
-    return { memberId, epoch, heartbeatMs, partitions: isNews ? [...partitions] : null };
+    const mustSend = hasMissed || member.lastSent === null || !areSame(partitions, member.lastSent);
+    member.lastSent = partitions;
+    return { memberId, epoch, heartbeatMs, partitions: mustSend ? [...partitions] : null };
   }
 
   #isSettled(member: Member): boolean {
@@ -566,20 +566,20 @@ export class ConsumerGroup implements Group {
     for (const partition of member.partitions.keys()) this.#owners.set(partition, member);
   }
 
-  #removeAll(isMeant: (member: Member) => boolean, nowMs: number): void {
-    const removed = [...this.#members.values()].filter(isMeant);
+  #removeAll(predicate: (member: Member) => boolean, nowMs: number): void {
+    const removed = [...this.#members.values()].filter(predicate);
     if (removed.length === 0) return;
     for (const member of removed) {
       for (const partition of [...member.partitions.keys()]) this.#release(member, partition);
       this.#members.remove(member);
     }
     this.#isUnsaved = this.#isOutdated = true;
-    this.#maybeRetarget(nowMs);
+    this.#maybeUpdateTarget(nowMs);
   }
 
   /**
-   * ⛔ All subscriptions are written as one record. One that is too long for a message between nodes would block the topic
-   * of all groups. `member`: who subscribes, if it is in the group already.
+   * Checks the group's size limits. `member` is the subscriber, if it is already in the group. ⛔ All subscriptions are
+   * written as one record. A record that exceeds the RPC size limit would block the offsets topic for all groups.
    */
   #mustHaveCapacity(wanted: Subscription, member?: Member): void {
     let lengthChars = lengthOf(wanted);
@@ -590,39 +590,42 @@ export class ConsumerGroup implements Group {
       members++;
     }
     if (members > MEMBERS_MAX || lengthChars > GROUP_BYTES_MAX / 4) {
-      throw new GroupError("full", `${this.id} has no room for another member or more topics`);
+      const text = `group ${this.id} has reached its limit on members or subscription size`;
+      throw new GroupError("full", text);
     }
     this.#parts.onResize(lengthChars + members * MEMBER_BYTES);
   }
 
   #fenced({ epoch, id }: Member, named: number): GroupError {
-    const text = `${id} is in epoch ${epoch} of ${this.id}, not in ${named}: join again`;
+    const text = `member ${id} of group ${this.id} has epoch ${epoch}, not ${named}: ` +
+      "rejoin the group";
     return new GroupError("fencedEpoch", text);
   }
 
   #stale({ epoch, id }: Member, named: number): GroupError {
-    const text = `${id} is in epoch ${epoch} of ${this.id}, and doesn't own this since ${named}`;
+    const text = `stale epoch ${named} for member ${id} of group ${this.id}: ` +
+      `its epoch is ${epoch}, or the partition was reassigned`;
     return new GroupError("staleEpoch", text);
   }
 
-  /** Calls `done` when all that has changed up to now is durable. */
+  /** Calls `done` when all changes so far are durable. */
   #whenSaved(done: (error: Error | null) => void): void {
     if (!this.#isUnsaved && !this.#isSaving) return done(null);
     this.#waiting.push(done);
     this.#save();
   }
 
-  /** There is one write at a time, with everything that has changed since the one before. */
+  /** Persists the group. At most one write is in flight, and it covers all changes since the previous one. */
   #save(): void {
     if (this.#isSaving) return;
     this.#isSaving = true;
     this.#isUnsaved = false;
-    const answered = this.#waiting.splice(0);
+    const callbacks = this.#waiting.splice(0);
     this.#parts.save(this.record, (_, error) => {
       this.#isSaving = false;
       if (error !== null) this.#isUnsaved = true;
-      const refusal = error === null ? null : unsaved(error);
-      for (const done of answered) done(refusal);
+      const rejection = error === null ? null : unsaved(error);
+      for (const done of callbacks) done(rejection);
       if (this.#waiting.length === 0) return;
       if (this.#isUnsaved) this.#save();
       else for (const done of this.#waiting.splice(0)) done(null);
@@ -642,36 +645,36 @@ function memberFrom(request: ConsumerHeartbeat): Member {
     isVisible: null,
     topics: [],
     assignor: "",
-    epoch: JOINS,
+    epoch: JOIN_EPOCH,
     partitions: new Map(),
     target: new Set(),
     isWaiting: false,
-    told: null,
+    lastSent: null,
     expiresMs: Infinity,
     revokeByMs: Infinity,
   };
 }
 
-/** The rules are those of Kafka, whose clients keep them. @throws {GroupError} */
+/** Validates a heartbeat by the same rules as Kafka. @throws {GroupError} */
 function mustBeValid(request: ConsumerHeartbeat): void {
   const { assignor, epoch, instanceId, memberId, owned, pattern, rebalanceTimeoutMs, topics } =
     request;
-  const problem = epoch < RESTARTS
-    ? `there is no epoch ${epoch}`
-    : epoch !== JOINS && memberId === ""
-    ? "a member has an id"
-    : epoch === RESTARTS && instanceId === null
-    ? "only a member with an instance id can come back"
-    : epoch === JOINS && rebalanceTimeoutMs === null
-    ? "who joins says how long it may take to give up partitions"
-    : epoch === JOINS && (owned === null || owned.length > 0)
-    ? "who joins has no partitions"
-    : epoch === JOINS && topics === null && pattern === null
-    ? "who joins names topics"
+  const problem = epoch < STATIC_LEAVE_EPOCH
+    ? `invalid member epoch ${epoch}`
+    : epoch !== JOIN_EPOCH && memberId === ""
+    ? "a member id is required"
+    : epoch === STATIC_LEAVE_EPOCH && instanceId === null
+    ? "an instance id is required to leave the group temporarily"
+    : epoch === JOIN_EPOCH && rebalanceTimeoutMs === null
+    ? "a rebalance timeout is required to join the group"
+    : epoch === JOIN_EPOCH && (owned === null || owned.length > 0)
+    ? "the list of owned partitions must be empty when joining the group"
+    : epoch === JOIN_EPOCH && topics === null && pattern === null
+    ? "topic names or a topic pattern are required to join the group"
     : null;
   if (problem !== null) throw new GroupError("invalidRequest", problem);
   if (assignor === null || ASSIGNORS.some((known) => known === assignor)) return;
-  const text = `there is no assignor ${assignor}: choose one of ${ASSIGNORS.join(", ")}`;
+  const text = `unsupported assignor ${assignor}: expected one of ${ASSIGNORS.join(", ")}`;
   throw new GroupError("unsupportedAssignor", text);
 }
 
@@ -683,13 +686,13 @@ function areSame<T>(a: ReadonlySet<T>, b: ReadonlySet<T>): boolean {
   return a.size === b.size && a.isSubsetOf(b);
 }
 
-/** `sorted` has each item once. */
+/** Compares two lists as sets. `sorted` has no duplicates. */
 function haveSameItems(items: readonly string[], sorted: readonly string[]): boolean {
   if (items === sorted) return true;
   return areSame(new Set(items), new Set(sorted));
 }
 
-/** Describes a group of the other protocol. `nameOf`: the partition's name; `null`: its topic was deleted. */
+/** Describes a consumer protocol group. `nameOf` returns a partition's name, or `null` if its topic was deleted. */
 export function describeConsumers(
   group: ConsumerGroup,
   nameOf: (partition: PartitionId) => string | null,

@@ -5,9 +5,9 @@ import {
   ConsumerGroup,
   type ConsumerHeartbeat,
   type HeartbeatResult,
-  JOINS,
-  LEAVES,
-  RESTARTS,
+  JOIN_EPOCH,
+  LEAVE_EPOCH,
+  STATIC_LEAVE_EPOCH,
 } from "./consumer_group.ts";
 import { GroupError } from "./group_error.ts";
 
@@ -16,26 +16,26 @@ const REBALANCE_MS = 10_000;
 const idOf = (number: number) => `00000000-0000-5000-8000-${String(number).padStart(12, "0")}`;
 const LOGS = idOf(1);
 
-/** What a client knows. */
+/** The client-side state of a member. */
 interface Client {
   memberId: string;
   epoch: number;
   owned: string[];
 }
 
-/** A group whose saves take as long as the test wants, and its clients. */
+/** A test harness with a group, its clients, and writes that the test completes. */
 class Scene {
   readonly topics: Map<string, SubscribedTopic> = new Map();
   version = 0;
   nowMs = 0;
   group: ConsumerGroup;
   readonly clients: Map<string, Client> = new Map();
-  /** Saves that aren't durable yet. */
+  /** Writes that aren't durable yet. */
   readonly saving: { record: string; done: (error: unknown) => void }[] = [];
-  /** What the next coordinator would find. */
+  /** The last durable state. */
   durable: string | null = null;
   isSlow = false;
-  /** Whether the matches of regular expressions are known. */
+  /** Whether regular expressions are resolved. */
   isResolved = true;
   #ids = 0;
 
@@ -82,7 +82,7 @@ class Scene {
     }
   }
 
-  /** Another node coordinates the group, and knows what is durable. */
+  /** Fails over to a new coordinator, which loads the last durable state. */
   moveOn(): void {
     this.saving.length = 0;
     this.group.close(new GroupError("unavailable", "moved"));
@@ -91,16 +91,16 @@ class Scene {
       : ConsumerGroup.restore(this.#parts, JSON.parse(this.durable), this.nowMs);
   }
 
-  /** Sends a heartbeat, and returns the answer: an error's problem, or `null` if there is none yet. */
+  /** Sends a heartbeat. Returns the response, an error's problem, or `null` while it is pending. */
   beat(who: string, fields: Partial<ConsumerHeartbeat> = {}): HeartbeatResult | string | null {
-    const client = this.clients.get(who) ?? { memberId: who, epoch: JOINS, owned: [] };
+    const client = this.clients.get(who) ?? { memberId: who, epoch: JOIN_EPOCH, owned: [] };
     this.clients.set(who, client);
     const { epoch, memberId, owned } = client;
-    const isJoining = epoch === JOINS;
-    let answer: HeartbeatResult | Error | null = null;
+    const isJoining = epoch === JOIN_EPOCH;
+    let response: HeartbeatResult | Error | null = null;
     const reply = (result: HeartbeatResult | Error) => {
-      assert.equal(answer, null, "there is one answer");
-      answer = result;
+      assert.equal(response, null, "there is one answer");
+      response = result;
       if (result instanceof Error) return;
       client.epoch = result.epoch;
       if (result.partitions !== null) client.owned = [...result.partitions];
@@ -123,11 +123,11 @@ class Scene {
     } catch (error) {
       reply(error as GroupError);
     }
-    const result = answer as HeartbeatResult | Error | null;
+    const result = response as HeartbeatResult | Error | null;
     if (!(result instanceof Error)) return result;
     const { problem } = result as GroupError;
     if (problem === "fencedEpoch" || problem === "unknownMember") {
-      Object.assign(client, { epoch: JOINS, owned: [] });
+      Object.assign(client, { epoch: JOIN_EPOCH, owned: [] });
     }
     return problem;
   }
@@ -147,7 +147,7 @@ class Scene {
     );
   }
 
-  /** What a client is told that commits offsets of a partition of `logs`. "": it was allowed. */
+  /** Returns the error for an offset commit in a partition of `logs`, or "" if it is allowed. */
   commit(who: string, index: number, epoch = this.clients.get(who)!.epoch): string {
     const member = {
       memberId: this.clients.get(who)!.memberId,
@@ -164,7 +164,7 @@ class Scene {
   }
 }
 
-Deno.test("ConsumerGroup shares partitions, and gives none to a new owner before the old one lets go", () => {
+Deno.test("ConsumerGroup reassigns a partition only after its owner has revoked it", () => {
   const scene = new Scene();
   scene.beat("a");
   assert.deepEqual(scene.shares(), { a: "0123" });
@@ -176,7 +176,7 @@ Deno.test("ConsumerGroup shares partitions, and gives none to a new owner before
   assert.equal(
     scene.clients.get("a")!.epoch,
     epoch,
-    "it is in the old epoch until it says that it let go",
+    "the member stays in the old epoch until it confirms the revocation",
   );
   scene.beat("b");
   assert.deepEqual(scene.shares(), { a: "01", b: "" });
@@ -188,13 +188,13 @@ Deno.test("ConsumerGroup shares partitions, and gives none to a new owner before
   assert.equal(scene.commit("a", 3), "staleEpoch");
   assert.equal(scene.commit("a", 1, epoch), "", "it has owned this all the time");
   assert.equal(scene.commit("b", 3), "");
-  assert.equal(scene.beat("a", { epoch: LEAVES }) !== null, true);
+  assert.equal(scene.beat("a", { epoch: LEAVE_EPOCH }) !== null, true);
   scene.clients.delete("a");
   scene.settle();
   assert.deepEqual(scene.shares(), { b: "0123" });
 });
 
-Deno.test("ConsumerGroup removes members that are silent, or keep what others shall have", () => {
+Deno.test("ConsumerGroup removes members that miss heartbeats or don't revoke partitions", () => {
   const scene = new Scene();
   scene.beat("a");
   scene.beat("b");
@@ -213,7 +213,7 @@ Deno.test("ConsumerGroup removes members that are silent, or keep what others sh
   assert.equal(scene.beat("b"), "unknownMember");
 });
 
-Deno.test("ConsumerGroup keeps the place of a static member that restarts", () => {
+Deno.test("ConsumerGroup retains the assignment of a static member that restarts", () => {
   const scene = new Scene();
   const first = { instanceId: "i" };
   scene.beat("a", first);
@@ -221,14 +221,14 @@ Deno.test("ConsumerGroup keeps the place of a static member that restarts", () =
   scene.settle();
   const before = scene.shares();
   assert.equal(scene.beat("c", first), "unreleasedInstance");
-  scene.beat("a", { epoch: RESTARTS, ...first });
+  scene.beat("a", { epoch: STATIC_LEAVE_EPOCH, ...first });
   scene.beat("b");
   scene.beat("c", first);
   assert.deepEqual(scene.shares(), { ...before, c: before.a });
   assert.equal(scene.beat("a", { epoch: 2 }), "unknownMember");
 });
 
-Deno.test("ConsumerGroup follows new partitions, new topics and those that are created again", () => {
+Deno.test("ConsumerGroup assigns new partitions, new topics and re-created topics", () => {
   const scene = new Scene();
   scene.beat("a", { topics: ["logs", "later"], pattern: "ord" });
   scene.setTopic("logs", 6, 1);
@@ -250,7 +250,7 @@ Deno.test("ConsumerGroup follows new partitions, new topics and those that are c
   ]);
 });
 
-Deno.test("ConsumerGroup tells nobody of partitions before that is durable", () => {
+Deno.test("ConsumerGroup sends an assignment only after it is durable", () => {
   const scene = new Scene();
   scene.isSlow = true;
   assert.equal(scene.beat("a"), null);
@@ -261,7 +261,7 @@ Deno.test("ConsumerGroup tells nobody of partitions before that is durable", () 
   assert.deepEqual(scene.shares(), { a: "0123" });
 });
 
-Deno.test("ConsumerGroup repeats an answer that was lost, and refuses older members", () => {
+Deno.test("ConsumerGroup resends a lost response, and fences older epochs", () => {
   const scene = new Scene();
   scene.beat("a");
   scene.beat("b");
@@ -275,11 +275,11 @@ Deno.test("ConsumerGroup repeats an answer that was lost, and refuses older memb
   assert.equal(
     scene.beat("a", { epoch: 1, owned: null }),
     "fencedEpoch",
-    "it doesn't say what it has",
+    "the request omits the owned partitions",
   );
 });
 
-Deno.test("ConsumerGroup shares partitions less often while many members come", () => {
+Deno.test("ConsumerGroup recomputes the assignment less often during a burst of joins", () => {
   const scene = new Scene(150);
   const names = Array.from({ length: 150 }, (_, i) => `m${i}`);
   const epochs = new Set<number>();
@@ -294,7 +294,7 @@ Deno.test("ConsumerGroup shares partitions less often while many members come", 
   assert.ok(Object.values(scene.shares()).every((share) => share !== ""));
 });
 
-Deno.test("ConsumerGroup keeps what members have while their regular expressions aren't resolved", () => {
+Deno.test("ConsumerGroup retains assignments until regular expressions are resolved", () => {
   const scene = new Scene();
   const byPattern = { topics: [], pattern: "lo" };
   scene.beat("a", byPattern);
@@ -312,7 +312,7 @@ Deno.test("ConsumerGroup keeps what members have while their regular expressions
   assert.equal(scene.shares().a, "0123");
 });
 
-Deno.test("ConsumerGroup gives a regular expression only those topics that the member may see", () => {
+Deno.test("ConsumerGroup matches a regular expression only against authorized topics", () => {
   const scene = new Scene();
   scene.setTopic("orders", 1, 2);
   scene.setTopic("orders-secret", 1, 3);
@@ -325,7 +325,7 @@ Deno.test("ConsumerGroup gives a regular expression only those topics that the m
   scene.beat("b", byPattern);
   scene.beat("b");
   assert.equal(ownedBy("b"), "3/0", "somebody else may see it");
-  // Its rights have changed.
+  // The member's ACLs have changed.
   scene.beat("a", { isVisible: () => true });
   scene.group.leave({ memberId: "b", instanceId: null }, scene.nowMs);
   scene.beat("a", { isVisible: () => true });
@@ -335,7 +335,7 @@ Deno.test("ConsumerGroup gives a regular expression only those topics that the m
   assert.equal(ownedBy("a"), "2/0");
 });
 
-Deno.test("ConsumerGroup gives a member with a regular expression nothing new until its next heartbeat", () => {
+Deno.test("ConsumerGroup matches no new topics for a restored member until its next heartbeat", () => {
   const scene = new Scene();
   scene.setTopic("orders", 1, 2);
   const isVisible = (name: string) => name !== "orders-secret";
@@ -350,7 +350,7 @@ Deno.test("ConsumerGroup gives a member with a regular expression nothing new un
   assert.deepEqual([...scene.group.targetOf("a")].map((id) => id.slice(-3)), ["2/0"]);
 });
 
-Deno.test("ConsumerGroup refuses what clients of the protocol never send", () => {
+Deno.test("ConsumerGroup rejects invalid heartbeats", () => {
   const scene = new Scene();
   for (
     const fields of [{ owned: null }, { topics: null }, { epoch: -3 }, { rebalanceTimeoutMs: null }]
@@ -361,7 +361,7 @@ Deno.test("ConsumerGroup refuses what clients of the protocol never send", () =>
   assert.equal(scene.group.isNew, true);
 });
 
-Deno.test("ConsumerGroup never has two owners of a partition, whatever happens", () => {
+Deno.test("ConsumerGroup never has two owners for a partition under random operations", () => {
   const event = fc.oneof(
     { weight: 8, arbitrary: fc.record({ kind: fc.constant("beat" as const), who: fc.nat(3) }) },
     { weight: 2, arbitrary: fc.record({ kind: fc.constant("lost" as const), who: fc.nat(3) }) },
@@ -384,11 +384,11 @@ Deno.test("ConsumerGroup never has two owners of a partition, whatever happens",
       const who = `m${number}`;
       if (kind === "beat") scene.beat(who);
       else if (kind === "lost") {
-        const before = { ...scene.clients.get(who) ?? { memberId: who, epoch: JOINS, owned: [] } };
+        const before = { ...scene.clients.get(who) ?? { memberId: who, epoch: JOIN_EPOCH, owned: [] } };
         scene.beat(who);
         scene.clients.set(who, before);
       } else if (kind === "leave") {
-        if (scene.clients.get(who)?.epoch) scene.beat(who, { epoch: LEAVES });
+        if (scene.clients.get(who)?.epoch) scene.beat(who, { epoch: LEAVE_EPOCH });
         scene.clients.delete(who);
       } else if (kind === "move") scene.moveOn();
       else if (kind === "topic") scene.setTopic("logs", 2 + number, 1);
@@ -399,7 +399,7 @@ Deno.test("ConsumerGroup never has two owners of a partition, whatever happens",
     scene.isSlow = false;
     scene.store();
     scene.nowMs += SESSION_MS - 1;
-    // Those that left without an answer are still members.
+    // Clients that left without a response are still members.
     for (let round = 0; round < 4; round++) for (const who of scene.clients.keys()) scene.beat(who);
     scene.nowMs += 2;
     scene.group.tick(scene.nowMs);
@@ -417,7 +417,7 @@ Deno.test("ConsumerGroup never has two owners of a partition, whatever happens",
   fc.assert(property, { numRuns: 1000 });
 });
 
-Deno.test("ConsumerGroup takes no longer subscriptions than fit into its record, also later", () => {
+Deno.test("ConsumerGroup rejects subscriptions above the record size limit, also on an update", () => {
   const scene = new Scene();
   const topics = Array.from({ length: 1200 }, (_, i) => `${i}`.padStart(1000, "x"));
   assert.equal(scene.beat("a", { topics }), "full");

@@ -1,6 +1,6 @@
 /**
- * The coordinator of all groups: the node that owns the topic of committed offsets (coordination/segment_owner.ts). It appends
- * commits and the groups' states there.
+ * The group coordinator. It runs on the node that owns the offsets topic (coordination/segment_owner.ts), and appends
+ * offset commits and group state to that topic.
  *
  * @module
  */
@@ -11,10 +11,10 @@ import { SegmentOwner } from "./coordination/mod.ts";
 import {
   APPEND_BATCH_MESSAGES,
   type CommittedGroupOffset,
-  type Cursors,
-  GROUP_ITSELF,
+  type CommittedOffsets,
+  GROUP_STATE,
   INTERNAL_OFFSETS_TOPIC,
-  type Move,
+  type OffsetCommit,
   OffsetWriter,
   PREPAID,
 } from "./offsets/mod.ts";
@@ -36,7 +36,7 @@ import {
   ConsumerGroup,
   type ConsumerHeartbeat,
   type HeartbeatResult,
-  JOINS,
+  JOIN_EPOCH,
   type SavedConsumers,
 } from "./consumer_group.ts";
 import {
@@ -52,39 +52,40 @@ import {
   type MemberOfGeneration,
   type Reply,
 } from "./group.ts";
-import { errorOf, GroupError, noGroup } from "./group_error.ts";
-import { findUnused, type Forgetting, GROUP_BYTES, GroupShares } from "./group_shares.ts";
-import { type MembersReport, membersReport, membersText, sentReport } from "./member_report.ts";
-import { FORGOTTEN, movesOf, type OffsetToCommit } from "./offset_commits.ts";
+import { errorOf, GroupError, groupNotFound } from "./group_error.ts";
+import type { GroupCalls } from "./group_calls.ts";
+import { findUnused, type OffsetsToDelete, GROUP_BYTES, GroupShares } from "./group_shares.ts";
+import { type MembersReport, membersReport, notEmptyMessage, truncateReport } from "./member_report.ts";
+import { DELETED, commitsOf, type OffsetToCommit } from "./offset_commits.ts";
 import { ShareGroup, type ShareHeartbeat, type ShareHeartbeatResult } from "./share_group.ts";
 import { SkippedRecords } from "./skipped_records.ts";
 import { TopicCatalog, type TopicSource } from "./topic_catalog.ts";
 
 /**
- * Characters in the names of groups, their members, topics and protocols. ⛔ Nobody could read on after an entry with a name of
- * more than 64 KiB: all cursors and groups would be lost.
+ * Maximum length of a group, member, topic or protocol name, in characters. ⛔ A record with a name above 64 KiB can't
+ * be decoded. It would make the offsets topic unreadable, and all groups and committed offsets would be lost.
  */
 export const NAME_CHARS_MAX = 1000;
-/** A group without members is forgotten after seven days. As in Kafka. */
+/** An empty group expires after seven days, as in Kafka. */
 const IDLE_EXPIRY_MS = 7 * 24 * 3600 * 1000;
 const EXPIRY_CHECK_MS = 3600 * 1000;
-/** A message to another node about groups ends with the one that reaches this length, characters of JSON. */
+/** Target size of a `reportMembers` response, in characters of JSON. The group that reaches it is the last one. */
 const REPORTED_CHARS = 256 * 1024;
-/** How often the coordinator checks whether it still is one while members wait for an answer, milliseconds. */
+/** Interval at which the coordinator checks its ownership while members have pending requests, in milliseconds. */
 const CHECK_MS = 1000;
 
-/** How the coordinator accounts for its own tombstones. */
-const TOMBSTONES = { owner: "", payer: PREPAID } as const;
-/** In a list, the queues of a name are a share group. */
+/** Quota accounting for the tombstones that the coordinator writes. */
+const TOMBSTONES = { owner: "", quotaOwner: PREPAID } as const;
+/** How {@link GroupCoordinator.list} reports a queue without members: as an empty share group. */
 const UNUSED_QUEUE = { kind: "share", protocolType: "share", state: "empty" } as const;
 
-/** Somebody who isn't in the group, such as a tool or a consumer that chooses its partitions itself. */
-export const NOBODY: MemberOfGeneration = { generation: -1, memberId: "", instanceId: null };
+/** The identity of a client outside the group, such as an admin tool or a consumer with manual assignment. */
+export const NON_MEMBER: MemberOfGeneration = { generation: -1, memberId: "", instanceId: null };
 
-/** What it is made from. */
+/** Dependencies of a {@link GroupCoordinator}. */
 export interface GroupCoordinatorParts {
   readonly routes: Routes;
-  readonly cursors: Cursors;
+  readonly committedOffsets: CommittedOffsets;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly random: Random;
@@ -93,19 +94,19 @@ export interface GroupCoordinatorParts {
   readonly isLive: (node: number) => boolean;
   /** See `Takeovers`. */
   readonly awaitSuccessor?: (partition: string) => Promise<void>;
-  /** The node that clients are told to ask while this one can't know the coordinator; otherwise `null`. */
+  /** The node to advertise as coordinator while the real one can't be determined, otherwise `null`. */
   readonly assumedCoordinator: () => number | null;
-  /** The topics that groups subscribe to, and the users that share the memory of groups. */
+  /** Provides the topics for subscriptions, and the users for memory shares. */
   readonly metadata: TopicSource & {
     readonly state: Pick<MetadataState, "format" | "queues" | "users">;
   };
-  /** Creates the topic of committed offsets unless it exists. */
+  /** Creates the offsets topic if it doesn't exist. */
   readonly register: () => Promise<void>;
-  /** Has the coordinator append what nobody commits as a member: see `GroupCalls.commitGroupOffsets()`. */
-  readonly passOn: (groupId: string, moves: readonly Move[], caller: string) => Promise<void>;
+  /** Forwards a non-member's commit to the coordinator. */
+  readonly forwardCommits: GroupCalls["commitGroupOffsets"];
 }
 
-/** A group in a list. */
+/** An element of the result of {@link GroupCoordinator.list}. */
 export interface ListedGroup extends Pick<Group, "kind" | "protocolType" | "state"> {
   readonly groupId: string;
 }
@@ -115,32 +116,33 @@ type GroupOf<Kind extends GroupKind> = Extract<AnyGroup, { readonly kind: Kind }
 
 interface Coordinated {
   readonly group: AnyGroup;
-  /** Whose share the group is part of. */
+  /** The user whose memory share the group is charged to. */
   owner: string;
-  /** Whose quota counts its saved states: the user of its last request. */
-  payer: string;
-  /** What it takes of the share in this node's memory, beside what the table of cursors counts. */
+  /** The user whose storage quota pays for the group's state records: the sender of its last request. */
+  quotaOwner: string;
+  /** The group's memory on the coordinator, in addition to what the offset table accounts for. */
   bytes: number;
-  /** When it was made or saved last, by the wall clock. */
+  /** Wall-clock time at which the group was created or last persisted. */
   savedMs: number;
   timer: Timer | null;
   timerMs: number;
 }
 
 /**
- * One per node. Calls fail with {@link NotLeaderError} where another node coordinates. `segment`: the one in which this node
- * must coordinate for the call; `null`: any.
+ * Owns all groups while this node is the coordinator. The broker and {@link GroupCalls} call it. Calls fail with
+ * {@link NotLeaderError} on other nodes. A `segment` parameter restricts a call to that segment of the offsets topic;
+ * `null` accepts any.
  */
 export class GroupCoordinator {
   readonly #parts: GroupCoordinatorParts;
   readonly #groups: Map<string, Coordinated> = new Map();
   readonly #topics: TopicCatalog;
   readonly #shares: GroupShares;
-  /** The coordinator of transactions shares these two. */
+  /** The transaction coordinator shares `log` and `writer`. */
   readonly log: SegmentOwner;
   readonly writer: OffsetWriter;
   readonly skipped: SkippedRecords;
-  /** When {@link expire} last looked at all groups. */
+  /** Time of the last full scan by {@link expire}. */
   #expiredMs = -Infinity;
 
   constructor(parts: GroupCoordinatorParts) {
@@ -149,14 +151,14 @@ export class GroupCoordinator {
     this.#topics = new TopicCatalog({ source, clock, idOf: (topic) => routes.topicIds.of(topic) });
     this.skipped = new SkippedRecords(parts);
     this.log = new SegmentOwner({ topic: INTERNAL_OFFSETS_TOPIC, clock, routes });
-    this.log.keep({ load: () => this.#load(), release: () => this.#release() });
-    this.writer = new OffsetWriter(this.log, { ...parts, table: parts.cursors.table });
+    this.log.addState({ load: () => this.#load(), release: () => this.#release() });
+    this.writer = new OffsetWriter(this.log, { ...parts, table: parts.committedOffsets.table });
     this.#shares = new GroupShares({
       ...parts,
       metadata: () => source.state,
       liveOwnerOf: (name) => this.#groups.get(name)?.owner,
       hasMembers: (name) => this.#groups.get(name)?.group.isUnused === false,
-      forget: (groups, isIdle) => this.#expireUnused(groups, { isIdle }),
+      deleteUnused: (groups, isIdle) => this.#expireUnused(groups, { isIdle }),
     });
   }
 
@@ -164,7 +166,7 @@ export class GroupCoordinator {
     return [...this.#topics.metrics, memberLimit(() => this.#groups.values())];
   }
 
-  /** Returns the node that coordinates all groups now. */
+  /** Returns the id of the current coordinator node. */
   async coordinator(): Promise<number> {
     const { assumedCoordinator, awaitSuccessor, isLive, register, routes } = this.#parts;
     const assumed = assumedCoordinator();
@@ -175,16 +177,16 @@ export class GroupCoordinator {
       await routes.mustFindPartition(INTERNAL_OFFSETS_TOPIC),
     );
     if (!isSealing && isLive(leader)) return leader;
-    throw new GroupError("unavailable", `node ${leader} coordinated groups, and doesn't answer`);
+    throw new GroupError("unavailable", `the group coordinator, node ${leader}, is not available`);
   }
 
-  /** See {@link ClassicGroup.join}. `caller`: whose share a new group is part of. */
+  /** See {@link ClassicGroup.join}. A new group is charged to the memory share of `caller`. */
   join(groupId: string, request: JoinRequest, caller: string = ""): Promise<Joined> {
     const { clientId, instanceId, memberId, protocols, protocolType } = request;
     const names = protocols.map(({ name }) => name);
-    mustBeNames(groupId, [clientId, instanceId ?? "", protocolType, ...names]);
-    return this.#ask<"classic", Joined>(
-      { groupId, kind: "classic", caller, mayMake: memberId === "", held: request.held },
+    mustBeValidNames(groupId, [clientId, instanceId ?? "", protocolType, ...names]);
+    return this.#dispatch<"classic", Joined>(
+      { groupId, kind: "classic", caller, mayCreate: memberId === "", held: request.held },
       (group, reply, nowMs) => group.join(request, reply, nowMs),
     );
   }
@@ -196,12 +198,12 @@ export class GroupCoordinator {
     caller: string = "",
   ): Promise<HeartbeatResult> {
     const { clientId, epoch, instanceId, memberId, pattern } = request;
-    mustBeNames(groupId, [memberId, clientId, instanceId ?? "", ...request.topics ?? []]);
+    mustBeValidNames(groupId, [memberId, clientId, instanceId ?? "", ...request.topics ?? []]);
     const known = this.#groups.get(groupId)?.group;
     const patterns = known?.kind === "consumer" ? known.patterns : [];
     await this.#topics.prepare(pattern ? [...patterns, pattern] : patterns, caller);
-    return await this.#ask<"consumer", HeartbeatResult>(
-      { groupId, kind: "consumer", caller, mayMake: epoch === JOINS },
+    return await this.#dispatch<"consumer", HeartbeatResult>(
+      { groupId, kind: "consumer", caller, mayCreate: epoch === JOIN_EPOCH },
       (group, reply, nowMs) => group.heartbeat(request, reply, nowMs),
     );
   }
@@ -212,16 +214,16 @@ export class GroupCoordinator {
     beat: ShareHeartbeat,
     caller: string = "",
   ): Promise<ShareHeartbeatResult> {
-    mustBeNames(groupId, [beat.memberId, beat.clientId, ...beat.topics ?? []]);
-    return this.#ask<"share", ShareHeartbeatResult>(
-      { groupId, kind: "share", caller, mayMake: beat.epoch === JOINS },
+    mustBeValidNames(groupId, [beat.memberId, beat.clientId, ...beat.topics ?? []]);
+    return this.#dispatch<"share", ShareHeartbeatResult>(
+      { groupId, kind: "share", caller, mayCreate: beat.epoch === JOIN_EPOCH },
       (group, reply, nowMs) => reply(group.heartbeat(beat, nowMs)),
     );
   }
 
   /** See {@link ClassicGroup.sync}. */
   sync(groupId: string, request: SyncRequest): Promise<Synced> {
-    return this.#ask<"classic", Synced>(
+    return this.#dispatch<"classic", Synced>(
       { groupId, kind: "classic", held: request.held },
       (group, reply, nowMs) => group.sync(request, reply, nowMs),
     );
@@ -247,10 +249,10 @@ export class GroupCoordinator {
   }
 
   /**
-   * Commits offsets. Returns an error or `null` for each, when all are durable.
+   * Commits offsets. Resolves with an error or `null` per offset when all are durable.
    *
-   * What no member commits is passed on to the coordinator: librdkafka's tools ask the same node forever. ⛔ But not what
-   * was meant for this one (coordination/segment_owner.ts).
+   * A non-member's commit is forwarded to the coordinator, because librdkafka's tools retry the same node forever.
+   * ⛔ A commit that was addressed to this coordinator is never forwarded (coordination/segment_owner.ts).
    */
   async commit(
     groupId: string,
@@ -258,71 +260,72 @@ export class GroupCoordinator {
     offsets: readonly OffsetToCommit[],
     caller: string = "",
   ): Promise<(unknown | null)[]> {
-    const found = await this.#movesOf(groupId, offsets);
-    const moves = found.filter((each): each is Move => !(each instanceof Error));
-    const errors = isNonMember(member) && this.log.isElsewhere
-      ? await this.#parts.passOn(groupId, moves, caller).then(() => [])
-      : await this.#commit({ groupId, member, caller }, moves);
+    const found = await this.#commitsOf(groupId, offsets);
+    const commits = found.filter((each): each is OffsetCommit => !(each instanceof Error));
+    const errors = isNonMember(member) && this.log.isRemote
+      ? await this.#parts.forwardCommits(groupId, commits, caller).then(() => [])
+      : await this.#commit({ groupId, member, caller }, commits);
     return found.map((each) => each instanceof Error ? each : errors.shift() ?? null);
   }
 
   /**
-   * For a transaction: returns a move or an error for each offset, and whose share the group is part of. There is room for
-   * the moves in it.
+   * Prepares a transactional offset commit. Returns a commit or an error per offset, and the group's owner. Checks that
+   * the owner's memory share has capacity for the commits.
    */
   async prepareCommits(
     groupId: string,
     offsets: readonly OffsetToCommit[],
     caller: string,
-  ): Promise<{ found: (Move | Error)[]; owner: string }> {
-    const found = await this.#movesOf(groupId, offsets);
-    const moves = found.filter((each): each is Move => !(each instanceof Error));
-    return await this.#serveInShare(groupId, caller, async (_, owner) => {
-      await this.#shares.write(owner, moves, () => Promise.resolve());
+  ): Promise<{ found: (OffsetCommit | Error)[]; owner: string }> {
+    const found = await this.#commitsOf(groupId, offsets);
+    const commits = found.filter((each): each is OffsetCommit => !(each instanceof Error));
+    return await this.#serveWithEviction(groupId, caller, async (_, owner) => {
+      await this.#shares.write(owner, commits, () => Promise.resolve());
       return { found, owner };
     });
   }
 
   /**
-   * For a transaction: checks the member as a commit does. Returns an error or `null` for each move. Call it as the owner of
-   * the log. @throws {GroupError}
+   * Validates the member of a transactional offset commit, as for a plain commit. Returns an error or `null` per
+   * commit. Call it as the owner of the log. @throws {GroupError}
    */
   validateTransactionalCommit(
     groupId: string,
     member: MemberOfGeneration,
-    moves: readonly Move[],
+    commits: readonly OffsetCommit[],
   ): (unknown | null)[] {
     try {
-      return this.#commitErrorsOf({ groupId, member }, moves, this.#parts.clock.nowMs());
+      return this.#commitErrorsOf({ groupId, member }, commits, this.#parts.clock.nowMs());
     } catch (error) {
-      // The member has the present generation, and waits for its partitions. Producers end at this error.
+      // The member has the current generation and is waiting for its assignment. Producers treat this error as fatal.
       if (error instanceof GroupError && error.problem === "rebalancing") return [];
       throw error;
     }
   }
 
-  #movesOf(groupId: string, offsets: readonly OffsetToCommit[]): Promise<(Move | Error)[]> {
-    mustBeNames(groupId);
-    return movesOf(offsets, { groupId, committedMs: this.#wallMs, routes: this.#parts.routes });
+  #commitsOf(groupId: string, offsets: readonly OffsetToCommit[]): Promise<(OffsetCommit | Error)[]> {
+    mustBeValidNames(groupId);
+    return commitsOf(offsets, { groupId, committedMs: this.#wallMs, routes: this.#parts.routes });
   }
 
   /**
-   * Commits offsets for somebody who is no member: in all these partitions or in none.
+   * Commits offsets atomically on behalf of a non-member.
    *
    * @throws {GroupError} if the group has members.
    */
-  async move(
+  async commitAsNonMember(
     segment: number | null,
     groupId: string,
-    moves: readonly Move[],
+    commits: readonly OffsetCommit[],
     caller: string,
   ): Promise<void> {
-    mustBeNames(groupId);
-    const [error = null] = await this.#commit({ groupId, member: NOBODY, caller, segment }, moves);
+    mustBeValidNames(groupId);
+    const request = { groupId, member: NON_MEMBER, caller, segment };
+    const [error = null] = await this.#commit(request, commits);
     if (error !== null) throw error;
   }
 
-  /** Returns an error or `null` for each move. */
+  /** Returns an error or `null` per commit. */
   #commit(
     { caller, groupId, member, segment = null }: {
       groupId: string;
@@ -330,16 +333,16 @@ export class GroupCoordinator {
       caller: string;
       segment?: number | null;
     },
-    moves: readonly Move[],
+    commits: readonly OffsetCommit[],
   ): Promise<(unknown | null)[]> {
-    return this.#serveInShare(groupId, caller, async (nowMs, owner) => {
-      const errors = this.#commitErrorsOf({ groupId, member }, moves, nowMs);
-      const allowed = moves.filter((_, i) => errors[i] === null);
+    return this.#serveWithEviction(groupId, caller, async (nowMs, owner) => {
+      const errors = this.#commitErrorsOf({ groupId, member }, commits, nowMs);
+      const allowed = commits.filter((_, i) => errors[i] === null);
       const countSkipped = this.skipped.prepare(allowed);
       await this.#shares.write(
         owner,
         allowed,
-        () => this.writer.commit(allowed, { owner, payer: caller }),
+        () => this.writer.commit(allowed, { owner, quotaOwner: caller }),
       );
       countSkipped();
       return errors;
@@ -348,45 +351,45 @@ export class GroupCoordinator {
 
   #commitErrorsOf(
     { groupId, member }: { groupId: string; member: MemberOfGeneration },
-    moves: readonly Move[],
+    commits: readonly OffsetCommit[],
     nowMs: number,
   ): (unknown | null)[] {
     const group = this.#groups.get(groupId)?.group;
     if (group === undefined && member.generation >= 0) {
-      throw new GroupError("illegalGeneration", `${groupId} has no members`);
+      throw new GroupError("illegalGeneration", `group ${groupId} has no members`);
     }
     if (group !== undefined && isNonMember(member) && group.state !== "empty") {
-      throw new GroupError("unknownMember", membersText(this.#membersOf(group)));
+      throw new GroupError("unknownMember", notEmptyMessage(this.#membersOf(group)));
     }
     group?.mustAllowCommit(member, nowMs);
-    return moves.map(({ partition }) => {
+    return commits.map(({ partition }) => {
       const known = this.#parts.routes.partitionNow(partition.name);
       return errorOf(() => known && group?.mustOwn(member, this.#topics.idOf(known)));
     });
   }
 
-  /** Checks that somebody who asks for offsets is a member, and not an old one. */
+  /** Checks that an offset fetch comes from a member with a current epoch. */
   mustBeMember(groupId: string, member: MemberOfGeneration): Promise<void> {
     return this.log.serve(() => this.#mustFind(groupId).group.mustBeMember(member));
   }
 
-  /** Like `SegmentOwner.serve()`, for something that may need room in a share. `task` may run again when there is some. */
-  #serveInShare<T>(
+  /** Like `SegmentOwner.serve()`, but if the owner's memory share is full, evicts groups and retries `task`. */
+  #serveWithEviction<T>(
     name: string,
     caller: string,
     task: (nowMs: number, owner: string) => T | Promise<T>,
     segment: number | null = null,
   ): Promise<T> {
     const owner = () => this.#shares.ownerOf(name, caller);
-    return this.#shares.within(
+    return this.#shares.withEviction(
       owner,
       () => this.log.serve((nowMs) => task(nowMs, owner()), segment),
     );
   }
 
   /**
-   * Reports members for other nodes: those of one group, or of so many groups after a name as make one message. Groups
-   * that never had members are missing.
+   * Reports the members of one group or, if `groupId` is `null`, of one page of groups after the name `after`. Groups
+   * that never had members are omitted.
    */
   reportMembers(
     segment: number | null,
@@ -400,9 +403,9 @@ export class GroupCoordinator {
       const reports: MembersReport[] = [];
       for (let i = 0, length = 0; i < names.length && length < REPORTED_CHARS; i++) {
         const known = this.#groups.get(names[i]!);
-        // The reports of queues say how share groups are.
+        // Share groups appear in the queue reports instead.
         if (known === undefined || known.group.kind === "share") continue;
-        const { chars, report } = sentReport(this.#membersOf(known.group));
+        const { chars, report } = truncateReport(this.#membersOf(known.group));
         reports.push(report);
         length += chars;
       }
@@ -416,29 +419,29 @@ export class GroupCoordinator {
 
   readonly #nameOf = (partition: PartitionId): string | null => this.#topics.nameOf(partition);
 
-  /** The committed offsets of some partitions; `null`: of all. Any node knows them. */
-  positionsOf(
+  /** Returns a group's committed offsets for the given partitions, or for all if `null`. Works on any node. */
+  fetchOffsets(
     groupId: string,
     partitions: readonly string[] | null,
   ): Promise<Map<string, CommittedGroupOffset>> {
-    return this.#parts.cursors.positionsOf(groupId, partitions);
+    return this.#parts.committedOffsets.fetchOffsets(groupId, partitions);
   }
 
-  /** Lists all groups, if this node coordinates them; otherwise none. */
+  /** Lists all groups. Returns an empty list if this node is not the coordinator. */
   async list(): Promise<ListedGroup[]> {
     try {
       return await this.log.serve(async () => {
-        const { cursors, metadata, routes } = this.#parts;
-        await cursors.refresh();
-        // What is left of a deleted topic's offsets can't be described or deleted.
-        const positioned = new Set(
-          cursors.table.partitions.values().filter(({ topicEpoch, name }) =>
+        const { committedOffsets, metadata, routes } = this.#parts;
+        await committedOffsets.refresh();
+        // Ignore leftover offsets of deleted topics: they can't be described or deleted.
+        const withOffsets = new Set(
+          committedOffsets.table.partitions.values().filter(({ topicEpoch, name }) =>
             routes.partitionNow(name)?.topicEpoch === topicEpoch
-          ).flatMap((partition) => cursors.table.committedOffsetsOf(partition).keys()),
+          ).flatMap((partition) => committedOffsets.table.committedOffsetsOf(partition).keys()),
         );
         const queues = new Set(metadata.state.queues.byId.values().map(({ name }) => name));
-        for (const name of positioned) queues.delete(name);
-        return [...new Set([...this.#groups.keys(), ...positioned, ...queues])].map((groupId) => {
+        for (const name of withOffsets) queues.delete(name);
+        return [...new Set([...this.#groups.keys(), ...withOffsets, ...queues])].map((groupId) => {
           const { kind = "classic", protocolType = "", state = "empty" } =
             this.#groups.get(groupId)?.group ??
               (queues.has(groupId) ? UNUSED_QUEUE : {} as Partial<Group>);
@@ -451,64 +454,64 @@ export class GroupCoordinator {
     }
   }
 
-  /** Describes a group; `null`: there is none. */
+  /** Describes a group. Returns `null` if it doesn't exist. */
   describe(segment: number | null, groupId: string): Promise<DescribedGroup | null> {
     return this.log.serve(async () => {
       const known = this.#groups.get(groupId)?.group;
       if (known !== undefined) return known.describe(this.#nameOf);
-      if ((await this.positionsOf(groupId, null)).size === 0) return null;
-      const nobody = { generation: 0, protocolType: "", protocol: "", leader: "", members: [] };
-      return describeClassic({ kind: "classic", ...nobody }, "empty");
+      if ((await this.fetchOffsets(groupId, null)).size === 0) return null;
+      const empty = { generation: 0, protocolType: "", protocol: "", leader: "", members: [] };
+      return describeClassic({ kind: "classic", ...empty }, "empty");
     }, segment);
   }
 
-  /** Forgets a group without members, with all its offsets. */
+  /** Deletes an empty group and its committed offsets. */
   async delete(segment: number | null, groupId: string): Promise<void> {
-    const positions = await this.positionsOf(groupId, null);
+    const committed = await this.fetchOffsets(groupId, null);
     await this.log.serve(async () => {
       const known = this.#groups.get(groupId);
-      if (known === undefined && positions.size === 0) throw noGroup(groupId);
+      if (known === undefined && committed.size === 0) throw groupNotFound(groupId);
       if (known !== undefined && !known.group.isUnused) {
-        throw new GroupError("notEmpty", membersText(this.#membersOf(known.group)));
+        throw new GroupError("notEmpty", notEmptyMessage(this.#membersOf(known.group)));
       }
-      const moves = this.#forgetting(groupId, positions.keys().take(APPEND_BATCH_MESSAGES));
+      const commits = this.#tombstonesOf(groupId, committed.keys().take(APPEND_BATCH_MESSAGES));
       if (known !== undefined) {
-        moves.push({ partition: GROUP_ITSELF, cursor: groupId, ...FORGOTTEN });
+        commits.push({ partition: GROUP_STATE, groupId, ...DELETED });
       }
-      // ⛔ In memory first: who joins from here on makes a new group, whose state comes later. Otherwise it would wait in a group
-      // that nobody knows any more.
+      // ⛔ Remove the group from memory first, so that a later join creates a new group whose state follows the
+      // tombstone. Otherwise the member would wait in a deleted group.
       this.#remove(groupId);
-      await this.writer.appendCommits(moves, TOMBSTONES);
+      await this.writer.appendCommits(commits, TOMBSTONES);
     }, segment);
-    // One append can't hold the tombstones of a large group with a long name.
-    if (positions.size > APPEND_BATCH_MESSAGES) await this.delete(null, groupId);
+    // The tombstones of a large group with a long name don't fit into one append.
+    if (committed.size > APPEND_BATCH_MESSAGES) await this.delete(null, groupId);
   }
 
-  /** Forgets offsets of partitions that no member consumes. Returns the topics that members subscribe to. */
+  /** Deletes committed offsets, except for subscribed topics. Returns the subscribed topics. */
   async deleteOffsets(
     segment: number | null,
     groupId: string,
     partitions: readonly string[],
   ): Promise<readonly string[]> {
-    const positions = await this.positionsOf(groupId, null);
+    const committed = await this.fetchOffsets(groupId, null);
     return await this.log.serve(async () => {
       const group = this.#groups.get(groupId)?.group;
-      if (group === undefined && positions.size === 0) throw noGroup(groupId);
+      if (group === undefined && committed.size === 0) throw groupNotFound(groupId);
       const topics = group?.topics ?? new Set();
       const free = partitions.filter((name) =>
-        !topics.has(topicOfPartition(name)) && positions.has(name)
+        !topics.has(topicOfPartition(name)) && committed.has(name)
       );
-      await this.writer.appendCommits(this.#forgetting(groupId, free), TOMBSTONES);
+      await this.writer.appendCommits(this.#tombstonesOf(groupId, free), TOMBSTONES);
       return [...topics];
     }, segment);
   }
 
   /**
-   * Called regularly. Forgets the cursors of deleted topics, and groups that have had no members for {@link IDLE_EXPIRY_MS}, with what Kafka clients have
-   * committed in them. What was committed over HTTP stays.
+   * Deletes the offsets of deleted topics. Expires groups that have been empty for {@link IDLE_EXPIRY_MS}, with the
+   * offsets that Kafka clients committed. Offsets committed over HTTP don't expire. Called periodically.
    */
   async expire(): Promise<void> {
-    const { clock, cursors, routes } = this.#parts;
+    const { clock, committedOffsets, routes } = this.#parts;
     if (routes.segments.led(INTERNAL_OFFSETS_TOPIC) === undefined) return;
     await this.log.serve(() => {}); // loads the table
     await this.#dropDeleted();
@@ -516,22 +519,22 @@ export class GroupCoordinator {
     this.#expiredMs = clock.nowMs();
     const beforeMs = earliestWallMs(clock) - IDLE_EXPIRY_MS;
     const isOld = (_: string, usedMs: number | null) => usedMs !== null && usedMs < beforeMs;
-    await this.#expireUnused(await findUnused(clock, cursors.table, isOld), { beforeMs });
+    await this.#expireUnused(await findUnused(clock, committedOffsets.table, isOld), { beforeMs });
   }
 
-  /** ⛔ Only if that is certain: a topic whose cursors already move may be missing in this node's metadata. */
+  /** ⛔ Requires proof of deletion: a new topic may have committed offsets before it appears in local metadata. */
   async #dropDeleted(): Promise<void> {
-    const { cursors: { table }, routes } = this.#parts;
+    const { committedOffsets: { table }, routes } = this.#parts;
     const left = table.partitions.values()
       .filter(({ topicEpoch, name }) => routes.isDeleted({ partition: name, topicEpoch }))
       .flatMap((partition) =>
-        table.committedOffsetsOf(partition).keys().map((cursor) => ({
+        table.committedOffsetsOf(partition).keys().map((groupId) => ({
           partition,
-          cursor,
-          ...FORGOTTEN,
+          groupId,
+          ...DELETED,
         }))
       );
-    await this.writer.appendEach(left, (append, move) => append.move(move));
+    await this.writer.appendEach(left, (append, commit) => append.commit(commit));
   }
 
   #remove(groupId: string): void {
@@ -543,11 +546,11 @@ export class GroupCoordinator {
   }
 
   /**
-   * Forgets those that have no members then, many with one append. ⛔ Not what the last member has left behind since
-   * `beforeMs`: its entry may be on its way yet.
+   * Deletes the groups that are still empty, in batches. ⛔ Skips a group that was persisted since `beforeMs`, because
+   * its last member has just left and that record may still be in flight.
    */
   #expireUnused(
-    groups: Forgetting,
+    groups: OffsetsToDelete,
     { beforeMs = Infinity, isIdle = (_name: string): boolean => true },
   ): Promise<void> {
     const parts = groups.entries().flatMap(function* ([name, all]) {
@@ -556,21 +559,21 @@ export class GroupCoordinator {
         start < all.length
       );
     });
-    return this.writer.appendEach(parts, (append, [name, positions]) => {
+    return this.writer.appendEach(parts, (append, [name, committed]) => {
       const known = this.#groups.get(name);
       if (known !== undefined && !(known.group.isUnused && known.savedMs < beforeMs)) return;
       if (!isIdle(name)) return;
       this.#remove(name);
-      for (const position of positions) append.forget(position);
+      for (const stored of committed) append.delete(stored);
     });
   }
 
-  /** Lets go of all groups if another node may coordinate them. Called regularly while members wait. */
+  /** Unloads all groups if this node may have lost ownership. Called periodically while members wait. */
   check(): void {
     this.log.check();
   }
 
-  /** Lets go of all groups. Members that wait look for the next coordinator. */
+  /** Unloads all groups. Pending requests fail, so that their members rediscover the coordinator. */
   stop(): void {
     this.log.release();
   }
@@ -578,44 +581,44 @@ export class GroupCoordinator {
   #release(): void {
     for (const { group } of [...this.#groups.values()]) {
       this.#remove(group.id);
-      group.close(this.log.notOwner());
+      group.close(this.log.notOwnerError());
     }
   }
 
-  #forgetting(cursor: string, partitions: Iterable<string>): Move[] {
+  #tombstonesOf(groupId: string, partitions: Iterable<string>): OffsetCommit[] {
     return [...partitions].flatMap((name) => {
       const partition = this.#parts.routes.partitionNow(name);
-      return partition === undefined ? [] : [{ partition, cursor, ...FORGOTTEN }];
+      return partition === undefined ? [] : [{ partition, groupId, ...DELETED }];
     });
   }
 
-  /** Passes a request to its group. `mayMake`: if there is none, it is made. Resolves when the group answers. */
-  #ask<Kind extends GroupKind, T>(
-    { caller = "", groupId, held, kind, mayMake = false }: {
+  /** Passes a request to its group and resolves with the response. `mayCreate` allows creating a missing group. */
+  #dispatch<Kind extends GroupKind, T>(
+    { caller = "", groupId, held, kind, mayCreate = false }: {
       groupId: string;
       kind: Kind;
       caller?: string;
-      mayMake?: boolean;
+      mayCreate?: boolean;
       held?: HeldRequest | undefined;
     },
     request: (group: GroupOf<Kind>, reply: Reply<T>, nowMs: number) => void,
   ): Promise<T> {
-    return this.#serveInShare(
+    return this.#serveWithEviction(
       groupId,
       caller,
       (nowMs, owner) =>
-        this.#shares.holding(owner, held, () => {
-          const coordinated = mayMake
-            ? this.#findOrMake(groupId, kind, owner)
+        this.#shares.withRequestMemory(owner, held, () => {
+          const coordinated = mayCreate
+            ? this.#findOrCreate(groupId, kind, owner)
             : this.#mustFind(groupId);
-          if (caller !== "") coordinated.payer = caller;
-          const answer = new Promise<T>((resolve, reject) => {
+          if (caller !== "") coordinated.quotaOwner = caller;
+          const response = new Promise<T>((resolve, reject) => {
             const reply = (result: T | Error) =>
               result instanceof Error ? reject(result) : resolve(result);
             request(mustBe(kind, coordinated.group), reply, nowMs);
           });
           this.#arm(coordinated);
-          return answer;
+          return response;
         }),
     );
   }
@@ -623,14 +626,14 @@ export class GroupCoordinator {
   #mustFind(groupId: string): Coordinated {
     const known = this.#groups.get(groupId);
     if (known !== undefined) return known;
-    throw new GroupError("unknownMember", `there is no group ${groupId}`);
+    throw new GroupError("unknownMember", `group ${groupId} not found`);
   }
 
-  /** Makes the group if it is new. One without members becomes a group of the kind that is asked for. */
-  #findOrMake(groupId: string, kind: GroupKind, owner: string): Coordinated {
+  /** Returns the group, creating it if necessary. An empty group is converted to the requested kind. */
+  #findOrCreate(groupId: string, kind: GroupKind, owner: string): Coordinated {
     const known = this.#groups.get(groupId);
-    if (known !== undefined) this.#shares.give(known, owner);
-    // A share group saves nothing, so it can't replace one that has.
+    if (known !== undefined) this.#shares.transfer(known, owner);
+    // A share group has no persisted state, so it can't replace a group that does.
     const stays = known?.group.kind === kind || !known?.group.isUnused || kind === "share";
     if (known !== undefined && stays) return known;
     if (known === undefined) this.#shares.mustHaveCapacity(owner, GROUP_BYTES);
@@ -650,12 +653,13 @@ export class GroupCoordinator {
   ): Coordinated {
     this.#remove(group.id);
     this.#shares.add(options.owner, options.bytes);
-    const coordinated = { group, ...options, payer: options.owner, timer: null, timerMs: Infinity };
+    const quotaOwner = options.owner;
+    const coordinated = { group, ...options, quotaOwner, timer: null, timerMs: Infinity };
     this.#groups.set(group.id, coordinated);
     return coordinated;
   }
 
-  /** What the members of the group say has so many bytes now. @throws {GroupShareError} */
+  /** Updates the memory charged for the group's members. @throws {GroupShareError} */
   #resize(groupId: string, memberBytes: number): void {
     const known = this.#groups.get(groupId);
     const bytes = GROUP_BYTES + memberBytes;
@@ -665,7 +669,7 @@ export class GroupCoordinator {
     known.bytes = bytes;
   }
 
-  /** What groups of both kinds are made from. */
+  /** Returns the dependencies for a group of any kind. */
   #partsOf(groupId: string) {
     const { initialDelayMs, metadata, random } = this.#parts;
     return {
@@ -682,7 +686,7 @@ export class GroupCoordinator {
     };
   }
 
-  /** Writes the state of a group, and calls `done` when it is durable, or can't be. */
+  /** Persists the state of a group, and calls `done` when the write is durable or has failed. */
   async #save(
     groupId: string,
     state: string,
@@ -694,20 +698,21 @@ export class GroupCoordinator {
     if (coordinated !== undefined) this.#arm(coordinated);
   }
 
-  /** ⛔ Only while the group is the one that this coordinator has loaded, or made. */
+  /** ⛔ Writes only if the group is still the instance that this coordinator loaded or created. */
   async #saveNow(groupId: string, state: string): Promise<void> {
     const coordinated = this.#mustFind(groupId);
-    const { group, payer } = coordinated;
-    // Heartbeats cause these writes, and are never throttled. Such a group has one write in flight, so none overtakes it.
+    const { group, quotaOwner } = coordinated;
+    // Heartbeats are never throttled, so throttle the writes that they cause. A consumer protocol group has at most one
+    // write in flight, so the delay can't reorder its writes.
     const wait = group.kind === "consumer" &&
-      this.#parts.storageQuotas.admit(payer, "state", "finish");
+      this.#parts.storageQuotas.admit(quotaOwner, "state", "finish");
     if (wait) await wait;
     const committedMs = coordinated.savedMs = this.#wallMs;
-    const note = { leaderEpoch: -1, committedMs, metadata: state };
-    const move = { partition: GROUP_ITSELF, cursor: groupId, offset: 0, note };
+    const commitMetadata = { leaderEpoch: -1, committedMs, metadata: state };
+    const commit = { partition: GROUP_STATE, groupId, offset: 0, commitMetadata };
     await this.log.serve(() => {
-      if (this.#groups.get(groupId) !== coordinated) throw this.log.notOwner();
-      return this.writer.appendCommits([move], { owner: coordinated.owner, payer });
+      if (this.#groups.get(groupId) !== coordinated) throw this.log.notOwnerError();
+      return this.writer.appendCommits([commit], { owner: coordinated.owner, quotaOwner });
     });
   }
 
@@ -715,7 +720,7 @@ export class GroupCoordinator {
     return Math.max(0, Math.round(this.#parts.clock.wallMs()));
   }
 
-  /** Has the group called when something is due. Heartbeats only move that further away, so they needn't do this. */
+  /** Schedules the group's next tick. Heartbeats only postpone deadlines, so they don't need to call this. */
   #arm(coordinated: Coordinated): void {
     const { clock } = this.#parts;
     const { group } = coordinated;
@@ -737,46 +742,46 @@ export class GroupCoordinator {
   }
 
   async #load(): Promise<void> {
-    const { clock, cursors, cursors: { table } } = this.#parts;
-    await cursors.refresh();
-    for (const [groupId, { note }] of table.committedOffsetsOf(GROUP_ITSELF)) {
-      if (note === null) continue;
-      const state: SavedClassic | SavedConsumers = JSON.parse(note.metadata);
+    const { clock, committedOffsets, committedOffsets: { table } } = this.#parts;
+    await committedOffsets.refresh();
+    for (const [groupId, { commitMetadata }] of table.committedOffsetsOf(GROUP_STATE)) {
+      if (commitMetadata === null) continue;
+      const state: SavedClassic | SavedConsumers = JSON.parse(commitMetadata.metadata);
       const parts = this.#partsOf(groupId);
       const group = state.kind === "consumer"
         ? ConsumerGroup.restore(parts, state, clock.nowMs())
         : ClassicGroup.restore(parts, state, clock.nowMs());
       const owner = table.names.get(groupId)?.owner ?? "";
-      const bytes = GROUP_BYTES + note.metadata.length;
-      this.#arm(this.#put(group, { owner, bytes, savedMs: note.committedMs }));
+      const bytes = GROUP_BYTES + commitMetadata.metadata.length;
+      this.#arm(this.#put(group, { owner, bytes, savedMs: commitMetadata.committedMs }));
     }
   }
 }
 
-/** Whether it is {@link NOBODY}, with any negative generation. */
+/** Whether the identity is {@link NON_MEMBER}. Any negative generation qualifies. */
 export function isNonMember({ generation, instanceId, memberId }: MemberOfGeneration): boolean {
   return generation < 0 && memberId === "" && instanceId === null;
 }
 
-/** Checks the name of a group, and other names that its members say. @throws {GroupError} */
-function mustBeNames(groupId: string, others: readonly string[] = []): void {
+/** Validates the length of the group id and of other client-supplied names. @throws {GroupError} */
+function mustBeValidNames(groupId: string, others: readonly string[] = []): void {
   const long = [groupId, ...others].find(({ length }) => length > NAME_CHARS_MAX);
   if (long === undefined && groupId !== "") return;
-  const text = `a name has 1 to ${NAME_CHARS_MAX} characters, not ${long?.length ?? 0}`;
+  const text = `invalid name length ${long?.length ?? 0}: expected 1 to ${NAME_CHARS_MAX}`;
   throw new GroupError("invalidGroup", text);
 }
 
-/** Returns the group if its members use the protocol of the request. @throws {GroupError} */
+/** Returns the group if it is of the requested kind. @throws {GroupError} */
 function mustBe<Kind extends GroupKind>(kind: Kind, group: AnyGroup): GroupOf<Kind> {
   if (group.kind === kind) return group as GroupOf<Kind>;
   if (kind === "share" || group.kind === "share") {
-    const text = `${group.id} is a ${group.kind} group: use another name for a ${kind} group`;
+    const text = `${group.id} is a ${group.kind} group: use a different id for a ${kind} group`;
     throw new GroupError(kind === "classic" ? "inconsistentProtocol" : "unknownGroup", text);
   }
-  const theirs = group.kind === "classic" ? "the classic protocol" : "the protocol of KIP-848";
-  const hint = `they must leave before others can join with group.protocol=${kind}`;
+  const theirs = group.kind === "classic" ? "classic protocol" : "consumer protocol (KIP-848)";
+  const hint = `all members must leave before a client can join with group.protocol=${kind}`;
   throw new GroupError(
     kind === "classic" ? "inconsistentProtocol" : "unknownGroup",
-    `members of ${group.id} use ${theirs}: ${hint}`,
+    `group ${group.id} uses the ${theirs}: ${hint}`,
   );
 }

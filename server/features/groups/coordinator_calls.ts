@@ -1,5 +1,5 @@
 /**
- * RPCs to the node that coordinates groups and transactions, which may be this one.
+ * RPCs to the group and transaction coordinator, which may be the local node.
  *
  * @module
  */
@@ -17,10 +17,10 @@ import {
 } from "../../rpc/mod.ts";
 import { GroupError, type GroupProblem } from "./group_error.ts";
 
-/** The segment in which the called node coordinates, and the arguments of the coordinator's method. */
+/** The segment of the offsets topic that the callee must lead, followed by the method's arguments. */
 type Request<Args extends unknown[]> = [segment: number, ...Args];
 
-/** The endpoint of a method that {@link coordinatorRpc} has declared. */
+/** The endpoint of a method declared with {@link coordinatorRpc}. */
 export type CoordinatorEndpoint<Args extends unknown[], Response> = LocalEndpoint<
   Request<Args>,
   Response
@@ -33,7 +33,11 @@ export function coordinatorRpc<Args extends unknown[], Response>(
   return rpc({ isIdempotent, request: jsonWithBigints(), response: jsonWithBigints() });
 }
 
-/** Calls the coordinator, and its successor if that is safe. @throws {UnknownTopicError} if none was ever needed. */
+/**
+ * Calls the coordinator. After a failover, retries on the new coordinator if that is safe.
+ *
+ * @throws {UnknownTopicError} if the offsets topic doesn't exist yet.
+ */
 export async function callCoordinator<Args extends unknown[], Response>(
   routes: Routes,
   { handler, method }: CoordinatorEndpoint<Args, Response>,

@@ -13,11 +13,11 @@ import {
 } from "../../common/mod.ts";
 import type { KeyedMessages } from "../../records/mod.ts";
 import {
-  type Cursors,
-  decodeEntry,
+  type CommittedOffsets,
+  decodeOffsetRecord,
   INTERNAL_OFFSETS_TOPIC,
   OffsetTable,
-  POSITION_BYTES,
+  OFFSET_BYTES,
 } from "./offsets/mod.ts";
 import {
   METADATA_FORMAT,
@@ -28,7 +28,7 @@ import {
 } from "../../metadata/mod.ts";
 import type { Attempt, Routes } from "../../partitions/mod.ts";
 import type { JoinRequest } from "./classic_group.ts";
-import { GroupCoordinator, NAME_CHARS_MAX, NOBODY } from "./coordinator.ts";
+import { GroupCoordinator, NAME_CHARS_MAX, NON_MEMBER } from "./coordinator.ts";
 import { GroupCalls, serveGroups } from "./group_calls.ts";
 import type { GroupProblem } from "./group_error.ts";
 import { GROUP_BYTES } from "./group_shares.ts";
@@ -42,7 +42,7 @@ const JOIN: JoinRequest = {
   protocolType: "consumer",
   sessionTimeoutMs: 10_000,
   rebalanceTimeoutMs: 10_000,
-  canRepeat: false,
+  supportsMemberIdRequired: false,
   canSkipAssignment: false,
   protocols: [{ name: "range", metadata: new Uint8Array(0) }],
 };
@@ -50,7 +50,7 @@ const JOIN: JoinRequest = {
 const TOPIC_ID = "00000000-0000-5000-8000-000000000001";
 const TOPIC = fake<TopicInfo>({ name: "t", partitions: [{}] });
 
-/** Two nodes and the topic of cursors, without disks and network. */
+/** Two nodes and an in-memory offsets topic. */
 class Pair {
   readonly clock = new SimClock();
   readonly metadata = {
@@ -63,13 +63,13 @@ class Pair {
     topicsVersion: 1,
   };
   readonly #log: KeyedMessage[] = [];
-  /** The number of entries in each append. */
+  /** The number of records in each append. */
   readonly appended: number[] = [];
-  /** With the appends that are on their way. */
+  /** Includes appends in flight. */
   readonly #accepted = { endOffset: 0 };
-  /** The first segment of the topic `t`: a later one after it was deleted and created again. */
+  /** The epoch of topic `t`. It increases when the topic is re-created. */
   topicEpoch = 1;
-  /** The open segment, and the node that leads it. */
+  /** The open segment and its leader. */
   #open = { number: 1, leader: 1, count: null };
   readonly #segments = [this.#open];
   readonly nodes: {
@@ -79,7 +79,7 @@ class Pair {
     table: OffsetTable;
   }[];
 
-  /** `groupBytes`: the quotas of some users. */
+  /** `groupBytes` sets the quotas of individual users. */
   constructor({ groupBytes = {} }: { groupBytes?: Record<string, number | null> } = {}) {
     for (const [name, bytes] of Object.entries(groupBytes)) {
       const quota = { ...NO_QUOTA, groupBytes: bytes };
@@ -95,9 +95,10 @@ class Pair {
       index: 0,
       topic: TOPIC,
       topicEpoch: this.topicEpoch,
-      segments: name === INTERNAL_OFFSETS_TOPIC ? this.#segments : [],
+      segments: name === INTERNAL_OFFSETS_TOPIC ? this.#segments : [{ baseOffset: 0 }],
+      deleteRecordsOffset: 0,
     });
-    /** An append is on its way until this resolves. */
+    /** An append stays in flight until this resolves. */
     const node = { awaits: Promise.resolve(), table };
     const routes = fake<Routes>({
       nodeId,
@@ -116,24 +117,24 @@ class Pair {
         },
       },
     });
-    const cursors = fake<Cursors>({
+    const committedOffsets = fake<CommittedOffsets>({
       table,
       refresh: async () => {
         await Promise.resolve();
         while (table.end < this.#log.length) {
-          table.apply(decodeEntry(this.#log[table.end]!), table.end);
+          table.apply(decodeOffsetRecord(this.#log[table.end]!), table.end);
         }
       },
-      positionsOf: async (cursor: string) => {
-        await cursors.refresh();
-        const living = [...table.positions(cursor)]
+      fetchOffsets: async (groupId: string) => {
+        await committedOffsets.refresh();
+        const living = [...table.positions(groupId)]
           .filter(({ partition }) => partition.topicEpoch === this.topicEpoch);
         return new Map(living.map((place) => [place.partition.name, place]));
       },
     });
     const coordinator: GroupCoordinator = new GroupCoordinator({
       routes,
-      cursors,
+      committedOffsets,
       clock: this.clock,
       random: new SeededRandom(`${nodeId}`),
       logger: silentLogger,
@@ -142,13 +143,13 @@ class Pair {
       isLive: () => true,
       assumedCoordinator: () => null,
       register: () => Promise.resolve(),
-      passOn: (group, moves, owner) => calls.commitGroupOffsets(group, moves, owner),
+      forwardCommits: (group, commits, owner) => calls.commitGroupOffsets(group, commits, owner),
       metadata: this.metadata,
     });
     const calls: GroupCalls = new GroupCalls({
       clock: this.clock,
       coordinator: () => coordinator,
-      cursors,
+      committedOffsets,
       routes,
       register: () => Promise.resolve(),
       offsets: () => Promise.resolve({ first: 0, next: 10 }),
@@ -185,23 +186,23 @@ class Pair {
     for (const { coordinator } of this.nodes) coordinator.check();
   }
 
-  commit(node: number, offset: number, member = NOBODY): Promise<unknown[]> {
+  commit(node: number, offset: number, member = NON_MEMBER): Promise<unknown[]> {
     const offsets = [{ partition: "t", offset, leaderEpoch: 3, metadata: "mine" }];
     return this.nodes[node - 1]!.coordinator.commit("g", member, offsets);
   }
 
   async committed(node: number): Promise<number | undefined> {
-    const found = await this.nodes[node - 1]!.coordinator.positionsOf("g", ["t"]);
+    const found = await this.nodes[node - 1]!.coordinator.fetchOffsets("g", ["t"]);
     return found.get("t")?.offset;
   }
 }
 
 const refused = (problem: GroupProblem) => ({ problem });
 
-Deno.test("GroupCoordinator never lets an old coordinator commit behind a new one", async () => {
+Deno.test("GroupCoordinator never lets a stale coordinator overwrite a newer commit", async () => {
   const pair = new Pair();
   await pair.clock.settle(pair.commit(1, 50));
-  // Node 1 stands still with a commit of 100.
+  // Node 1 pauses while it commits offset 100.
   let goOn = () => {};
   pair.nodes[0]!.awaits = new Promise((resolve) => goOn = resolve);
   const late = pair.commit(1, 100);
@@ -217,7 +218,7 @@ Deno.test("GroupCoordinator never lets an old coordinator commit behind a new on
   assert.equal(await pair.clock.settle(pair.committed(1)), 200);
 });
 
-Deno.test("GroupCoordinator passes on what somebody commits who isn't a member, as tools do", async () => {
+Deno.test("GroupCoordinator forwards a non-member's commit to the coordinator", async () => {
   const pair = new Pair();
   await pair.clock.settle(pair.commit(1, 50));
   pair.moveTo(2);
@@ -228,7 +229,7 @@ Deno.test("GroupCoordinator passes on what somebody commits who isn't a member, 
   await assert.rejects(pair.clock.settle(pair.commit(1, 70)), refused("unknownMember"));
 });
 
-Deno.test("GroupCoordinator goes on with the members of the one before", async () => {
+Deno.test("GroupCoordinator restores the members after a failover", async () => {
   const pair = new Pair();
   const [first, second] = pair.nodes.map(({ coordinator }) => coordinator);
   const { memberId, generation } = await pair.clock.settle(first!.join("g", JOIN));
@@ -250,7 +251,7 @@ Deno.test("GroupCoordinator goes on with the members of the one before", async (
   assert.deepEqual(await pair.clock.settle(second!.list()), []);
 });
 
-Deno.test("GroupCoordinator has members go on waiting while nobody else has coordinated", async () => {
+Deno.test("GroupCoordinator keeps requests pending across a rollover without a leader change", async () => {
   for (const leaders of [[1, 1], [2, 1]]) {
     const pair = new Pair();
     const [{ coordinator }] = pair.nodes as [Pair["nodes"][number]];
@@ -264,7 +265,7 @@ Deno.test("GroupCoordinator has members go on waiting while nobody else has coor
   }
 });
 
-Deno.test("GroupCoordinator forgets groups that had no members for seven days", async () => {
+Deno.test("GroupCoordinator expires groups that were empty for seven days", async () => {
   const pair = new Pair();
   const [{ coordinator }] = pair.nodes as [Pair["nodes"][number]];
   await pair.clock.settle(pair.commit(1, 5));
@@ -275,25 +276,25 @@ Deno.test("GroupCoordinator forgets groups that had no members for seven days", 
   }
 });
 
-Deno.test("GroupCoordinator forgets a large group in several appends", async () => {
+Deno.test("GroupCoordinator deletes a large group in several appends", async () => {
   const pair = new Pair();
   const [{ coordinator, table }] = pair.nodes as [Pair["nodes"][number]];
-  const moves = Array.from({ length: 2500 }, (_, i) => ({
-    cursor: "g",
+  const commits = Array.from({ length: 2500 }, (_, i) => ({
+    groupId: "g",
     partition: { topicEpoch: 1, name: `t/${i + 1}` },
     offset: 1,
-    note: { leaderEpoch: -1, metadata: "", committedMs: pair.clock.wallMs() },
+    commitMetadata: { leaderEpoch: -1, metadata: "", committedMs: pair.clock.wallMs() },
   }));
-  for (const forget of [() => coordinator.delete(null, "g"), () => coordinator.expire()]) {
-    await pair.clock.settle(coordinator.move(null, "g", moves, ""));
+  for (const deleteUnused of [() => coordinator.delete(null, "g"), () => coordinator.expire()]) {
+    await pair.clock.settle(coordinator.commitAsNonMember(null, "g", commits, ""));
     await pair.clock.runFor(8 * DAY_MS);
     pair.appended.length = 0;
-    await pair.clock.settle(forget());
+    await pair.clock.settle(deleteUnused());
     assert.deepEqual([pair.appended, [...table.positions()]], [[1000, 1000, 500], []]);
   }
 });
 
-Deno.test("GroupCoordinator forgets no old commit that a new one is about to replace", async () => {
+Deno.test("GroupCoordinator doesn't expire an offset that a new commit is about to replace", async () => {
   const pair = new Pair();
   const node = pair.nodes[0]!;
   await pair.clock.settle(pair.commit(1, 5));
@@ -305,7 +306,7 @@ Deno.test("GroupCoordinator forgets no old commit that a new one is about to rep
   assert.equal(await pair.clock.settle(pair.committed(1)), 6);
 });
 
-Deno.test("GroupCoordinator writes tombstones for the cursors of a deleted topic, and not of the next one", async () => {
+Deno.test("GroupCoordinator deletes the offsets of a deleted topic, but not of its re-created successor", async () => {
   const pair = new Pair();
   const [{ coordinator, table }] = pair.nodes as [Pair["nodes"][number]];
   await pair.clock.settle(pair.commit(1, 5));
@@ -316,13 +317,13 @@ Deno.test("GroupCoordinator writes tombstones for the cursors of a deleted topic
   assert.deepEqual(table.partitions, [{ name: "t", topicEpoch: 2 }]);
 });
 
-Deno.test("GroupCoordinator lets others have their turn while it looks for old commits", async () => {
+Deno.test("GroupCoordinator yields to the event loop during the expiry scan", async () => {
   const { clock, nodes } = new Pair();
   const { coordinator } = nodes[0]!;
   const offsets = Array.from({ length: 10_000 }, (_, i) => (
     { partition: `t/${i}`, offset: 5, leaderEpoch: -1, metadata: "" }
   ));
-  await clock.settle(coordinator.commit("g", NOBODY, offsets));
+  await clock.settle(coordinator.commit("g", NON_MEMBER, offsets));
   let turns = 0;
   const soon = clock.soon.bind(clock);
   clock.soon = (task) => {
@@ -333,7 +334,7 @@ Deno.test("GroupCoordinator lets others have their turn while it looks for old c
   assert.equal(turns, 10);
 });
 
-Deno.test("GroupCoordinator lists no groups that only have offsets of deleted topics", async () => {
+Deno.test("GroupCoordinator doesn't list groups that only have offsets of deleted topics", async () => {
   const pair = new Pair();
   const [{ coordinator }] = pair.nodes as [Pair["nodes"][number]];
   const names = async () =>
@@ -341,12 +342,12 @@ Deno.test("GroupCoordinator lists no groups that only have offsets of deleted to
   await pair.clock.settle(pair.commit(1, 5));
   assert.deepEqual(await names(), ["g"]);
   pair.topicEpoch++;
-  // It can't be described or deleted, either.
+  // The group can't be described or deleted either.
   await assert.rejects(pair.clock.settle(coordinator.delete(null, "g")), refused("unknownGroup"));
   assert.deepEqual(await names(), []);
 });
 
-Deno.test("GroupCoordinator answers who joins a group while it is deleted", async () => {
+Deno.test("GroupCoordinator responds to a join that races with the group's deletion", async () => {
   const pair = new Pair();
   const [{ coordinator }] = pair.nodes as [Pair["nodes"][number]];
   const { memberId } = await pair.clock.settle(coordinator.join("g", JOIN));
@@ -359,7 +360,7 @@ Deno.test("GroupCoordinator answers who joins a group while it is deleted", asyn
   await pair.clock.settle(Promise.all(joined));
 });
 
-Deno.test("GroupCoordinator keeps a commit that is on its way while it looks for old ones", async () => {
+Deno.test("GroupCoordinator retains a commit that is in flight during the expiry scan", async () => {
   const pair = new Pair();
   const [node] = pair.nodes as [Pair["nodes"][number]];
   await pair.clock.settle(pair.commit(1, 5));
@@ -372,7 +373,7 @@ Deno.test("GroupCoordinator keeps a commit that is on its way while it looks for
   assert.equal(await pair.clock.settle(pair.committed(1)), 6);
 });
 
-Deno.test("GroupCoordinator remembers no group only because it has refused its offsets", async () => {
+Deno.test("GroupCoordinator doesn't create a group for a rejected commit", async () => {
   const pair = new Pair();
   const [{ coordinator }] = pair.nodes as [Pair["nodes"][number]];
   await pair.clock.settle(pair.commit(1, 5));
@@ -383,7 +384,7 @@ Deno.test("GroupCoordinator remembers no group only because it has refused its o
   assert.equal(await pair.clock.settle(pair.committed(1)), undefined);
 });
 
-Deno.test("GroupCoordinator counts the seven days from when the last member has left", async () => {
+Deno.test("GroupCoordinator measures expiry from the time that the last member left", async () => {
   const pair = new Pair();
   const [node] = pair.nodes as [Pair["nodes"][number]];
   const { coordinator } = node;
@@ -417,7 +418,7 @@ const NO_CHANGE = {
 const BEAT = { memberId: "m", instanceId: null, clientId: "c", clientHost: "h", ...NO_CHANGE };
 const FIRST_BEAT = { ...BEAT, epoch: 0, rebalanceTimeoutMs: 10_000, topics: ["t"], owned: [] };
 
-Deno.test("GroupCoordinator goes on with members whose partitions it assigns", async () => {
+Deno.test("GroupCoordinator restores a consumer protocol group after a failover", async () => {
   const pair = new Pair();
   const [first, second] = pair.nodes.map(({ coordinator }) => coordinator);
   const { epoch, partitions } = await pair.clock.settle(first!.consumerHeartbeat("g", FIRST_BEAT));
@@ -426,8 +427,8 @@ Deno.test("GroupCoordinator goes on with members whose partitions it assigns", a
   await pair.clock.settle(pair.commit(1, 5, member));
   pair.moveTo(2);
   assert.deepEqual(await pair.clock.settle(pair.commit(2, 6, member)), [null]);
-  const answer = await pair.clock.settle(second!.consumerHeartbeat("g", { ...BEAT, epoch }));
-  assert.equal(answer.epoch, epoch);
+  const response = await pair.clock.settle(second!.consumerHeartbeat("g", { ...BEAT, epoch }));
+  assert.equal(response.epoch, epoch);
   await assert.rejects(pair.clock.settle(pair.commit(2, 7)), refused("unknownMember"));
   const described = await pair.clock.settle(second!.describe(null, "g"));
   assert.deepEqual(described!.members.map(({ partitions }) => partitions), [[["t", [0]]]]);
@@ -435,7 +436,7 @@ Deno.test("GroupCoordinator goes on with members whose partitions it assigns", a
   assert.deepEqual([...deleted], ["t"]);
 });
 
-Deno.test("GroupCoordinator counts a regular expression in the share of who sends it", async () => {
+Deno.test("GroupCoordinator charges a regular expression to the user that sends it", async () => {
   const { clock, nodes: [node] } = new Pair();
   const subscribe = (user: string, name: string) => {
     const beat = { ...FIRST_BEAT, pattern: `${name}.*` };
@@ -443,11 +444,11 @@ Deno.test("GroupCoordinator counts a regular expression in the share of who send
   };
   await assert.rejects(async () => {
     for (let i = 0; i < 1000; i++) await subscribe("mallory", `m${i}`);
-  }, /regular expressions are in use/);
+  }, /too many subscription patterns/);
   await subscribe("alice", "a");
 });
 
-Deno.test("GroupCoordinator lets a group change its protocol while it has no members", async () => {
+Deno.test("GroupCoordinator lets an empty group change its protocol", async () => {
   const pair = new Pair();
   const [{ coordinator }] = pair.nodes as [Pair["nodes"][number]];
   const { generation, memberId } = await pair.clock.settle(coordinator.join("g", JOIN));
@@ -465,7 +466,7 @@ Deno.test("GroupCoordinator lets a group change its protocol while it has no mem
   assert.ok((await pair.clock.settle(coordinator.join("g", JOIN))).generation > epoch);
 });
 
-Deno.test("GroupCoordinator refuses only the offset that no partition can have", async () => {
+Deno.test("GroupCoordinator rejects only the out-of-range offset of a commit", async () => {
   const pair = new Pair();
   const [{ coordinator }] = pair.nodes as [Pair["nodes"][number]];
   const offsets = [2 ** 60, 7].map((offset) => ({
@@ -474,13 +475,13 @@ Deno.test("GroupCoordinator refuses only the offset that no partition can have",
     leaderEpoch: 3,
     metadata: "",
   }));
-  const errors = await pair.clock.settle(coordinator.commit("g", NOBODY, offsets));
+  const errors = await pair.clock.settle(coordinator.commit("g", NON_MEMBER, offsets));
   assert.ok(errors[0] instanceof OffsetOutOfRangeError);
   assert.equal(errors[1], null);
   assert.equal(await pair.clock.settle(pair.committed(1)), 7);
 });
 
-Deno.test("GroupCoordinator takes a negative offset for none, as KafkaJS commits it", async () => {
+Deno.test("GroupCoordinator treats a negative offset as a deletion, for KafkaJS", async () => {
   const pair = new Pair();
   await pair.clock.settle(pair.commit(1, 7));
   for (const none of [-1, -2]) {
@@ -491,15 +492,15 @@ Deno.test("GroupCoordinator takes a negative offset for none, as KafkaJS commits
 
 const OFFSET = { partition: "t", offset: 1, leaderEpoch: -1, metadata: "" };
 
-Deno.test("GroupCoordinator forgets the oldest groups of a user without room, and nobody else's", async () => {
-  const pair = new Pair({ groupBytes: { mallory: 50 * POSITION_BYTES, alice: null } });
+Deno.test("GroupCoordinator evicts only the oldest groups of the user whose share is full", async () => {
+  const pair = new Pair({ groupBytes: { mallory: 50 * OFFSET_BYTES, alice: null } });
   const [{ coordinator, table }] = pair.nodes as [Pair["nodes"][number]];
   const commit = (group: string, caller: string) =>
-    pair.clock.settle(coordinator.commit(group, NOBODY, [OFFSET], caller));
+    pair.clock.settle(coordinator.commit(group, NON_MEMBER, [OFFSET], caller));
   assert.deepEqual(await commit("alice", "alice"), [null]);
   for (let i = 0; i < 200; i++) {
     assert.deepEqual(await commit(`m${i}`, "mallory"), [null]);
-    // It is used again and again, so it is never the oldest.
+    // This group is used repeatedly, so it is never the oldest.
     assert.deepEqual(await commit("used", "mallory"), [null]);
   }
   await pair.clock.settle(pair.committed(1));
@@ -507,14 +508,14 @@ Deno.test("GroupCoordinator forgets the oldest groups of a user without room, an
   assert.ok(left.length > 20 && left.length <= 50, `${left.length}`);
   for (const name of ["alice", "used", "m199", "m198"]) assert.ok(left.includes(name), name);
   assert.ok(!left.includes("m0"));
-  // The next coordinator knows who has what.
+  // The next coordinator restores the ownership.
   pair.moveTo(2);
-  await pair.clock.settle(pair.nodes[1]!.coordinator.commit("alice", NOBODY, [OFFSET], "mallory"));
+  await pair.clock.settle(pair.nodes[1]!.coordinator.commit("alice", NON_MEMBER, [OFFSET], "mallory"));
   await pair.clock.settle(pair.committed(2));
   assert.equal(pair.nodes[1]!.table.names.get("alice")!.owner, "alice");
 });
 
-Deno.test("GroupCoordinator refuses a user whose groups all have members, and lets these go on", async () => {
+Deno.test("GroupCoordinator rejects new groups when the share is full of active ones, and serves those", async () => {
   const groupBytes = { mallory: 3 * GROUP_BYTES, alice: null };
   const pair = new Pair({ groupBytes });
   const [{ coordinator }] = pair.nodes as [Pair["nodes"][number]];
@@ -530,17 +531,17 @@ Deno.test("GroupCoordinator refuses a user whose groups all have members, and le
   const [{ generation, memberId }] = members as [typeof members[number]];
   const member = { memberId, generation, instanceId: null };
   await pair.clock.settle(coordinator.heartbeat("m1", member));
-  // What nobody uses makes room.
+  // An unused group is evicted to free memory.
   await pair.clock.settle(coordinator.leave("m1", [member]));
   await pair.clock.runFor(2000);
   await join("m3", "mallory");
 });
 
-Deno.test("GroupCoordinator gives the groups of a removed user to the next one who uses them", async () => {
-  const pair = new Pair({ groupBytes: { old: null, alice: 10 * POSITION_BYTES } });
+Deno.test("GroupCoordinator transfers a removed user's groups to the next user that accesses them", async () => {
+  const pair = new Pair({ groupBytes: { old: null, alice: 10 * OFFSET_BYTES } });
   const [{ coordinator, table }] = pair.nodes as [Pair["nodes"][number]];
   const commit = async (group: string, caller: string) => {
-    await pair.clock.settle(coordinator.commit(group, NOBODY, [OFFSET], caller));
+    await pair.clock.settle(coordinator.commit(group, NON_MEMBER, [OFFSET], caller));
     await pair.clock.settle(pair.committed(1));
   };
   for (const group of ["g1", "g2"]) await commit(group, "old");
@@ -549,13 +550,13 @@ Deno.test("GroupCoordinator gives the groups of a removed user to the next one w
   pair.metadata.state.users.byName.delete("old");
   await commit("g1", "alice");
   assert.equal(table.names.get("g1")!.owner, "alice");
-  // Nobody uses the other one, so it goes when room is needed.
+  // The other group is unused, so it is evicted when memory is needed.
   for (let i = 0; i < 10; i++) await commit(`a${i}`, "alice");
   assert.ok(!table.names.has("g2"));
   assert.ok(table.names.has("g1") || table.names.has("a9"));
 });
 
-Deno.test("GroupCoordinator counts a group for the user who joins it after its owner was removed", async () => {
+Deno.test("GroupCoordinator charges a group to the user that joins it after its owner was removed", async () => {
   const pair = new Pair({ groupBytes: { old: null, alice: null } });
   const [{ coordinator, table }] = pair.nodes as [Pair["nodes"][number]];
   const beat = (memberId: string, caller: string) =>
@@ -568,7 +569,7 @@ Deno.test("GroupCoordinator counts a group for the user who joins it after its o
   assert.equal(table.shares.usedBy("old"), 0);
 });
 
-Deno.test("GroupCalls asks the coordinator on another node, and tells why a group refuses it", async () => {
+Deno.test("GroupCalls calls a remote coordinator, and propagates its group errors", async () => {
   const pair = new Pair();
   const { calls } = pair.nodes[1]!;
   assert.equal(await pair.clock.settle(calls.describe("g")), null);
@@ -594,16 +595,16 @@ Deno.test("GroupCalls asks the coordinator on another node, and tells why a grou
   await assert.rejects(pair.clock.settle(calls.delete("g")), refused("unknownGroup"));
 });
 
-Deno.test("GroupCoordinator writes no name that nobody could read", async () => {
+Deno.test("GroupCoordinator rejects names that are too long to decode", async () => {
   const { clock, nodes } = new Pair();
   const { coordinator } = nodes[0]!;
   const longest = "x".repeat(NAME_CHARS_MAX);
-  const move = (name: string) => clock.settle(coordinator.move(null, name, [], ""));
-  await assert.rejects(move(`${longest}x`), refused("invalidGroup"));
-  await move(longest);
+  const commit = (name: string) => clock.settle(coordinator.commitAsNonMember(null, name, [], ""));
+  await assert.rejects(commit(`${longest}x`), refused("invalidGroup"));
+  await commit(longest);
 });
 
-Deno.test("GroupCoordinator counts a long request in its owner's share while it waits, and keeps none of it", async () => {
+Deno.test("GroupCoordinator charges a large pending request to its owner, and doesn't retain its buffer", async () => {
   const bytes = 1_000_000;
   const pair = new Pair({ groupBytes: { mallory: 1.5 * bytes } });
   const [{ coordinator, table }] = pair.nodes as [Pair["nodes"][number]];
@@ -616,7 +617,7 @@ Deno.test("GroupCoordinator counts a long request in its owner's share while it 
       held: { bytes, onCounted: () => counted.push(id) },
     }, "mallory");
   const first = await pair.clock.settle(coordinator.join("g", JOIN, "mallory"));
-  // It waits for the first member.
+  // The request waits for the first member.
   const waiting = join("g", "waiting");
   await assert.rejects(pair.clock.settle(join("other", "refused")), refused("full"));
   await pair.clock.runFor(1);

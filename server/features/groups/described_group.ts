@@ -1,26 +1,26 @@
 /**
- * Groups as their coordinator describes them: one answer for all kinds, whoever asks.
+ * Group descriptions, which all client protocols share.
  *
  * @module
  */
 
 import type { Assignor } from "./assignor.ts";
 
-/** The protocol that a group's members use: the classic one, that of KIP-848, or that of queues (KIP-932). */
+/** The group type: classic protocol, consumer protocol (KIP-848), or share group (KIP-932). */
 export type GroupKind = "classic" | "consumer" | "share";
 
-/** `reconciling`: members of a `consumer` group are on their way to their target assignment. */
+/** A group's state. `reconciling` means that members of a `consumer` group are converging to the target assignment. */
 export type GroupState = ClassicState | "reconciling";
 
-/** Partitions by their topics. Their names would be ten times as long in a message between nodes. */
+/** Partition indexes grouped by topic. Full partition names would make an RPC ten times as large. */
 export type TopicPartitions = readonly (readonly [topic: string, partitions: readonly number[]])[];
 
-/** A member with what it consumes. */
+/** A member with its assignment. */
 export interface GroupMember extends Readonly<MemberInfo> {
   readonly partitions: TopicPartitions;
 }
 
-/** A group of the classic protocol, or one that only has committed offsets. */
+/** A classic group, or a group that has only committed offsets. */
 export interface DescribedClassic extends SavedClassic {
   readonly state: ClassicState;
   readonly members: readonly (GroupMember & SavedMember)[];
@@ -30,13 +30,13 @@ export interface DescribedClassic extends SavedClassic {
 export interface ConsumerMember extends GroupMember {
   readonly epoch: number;
   readonly topics: readonly string[];
-  /** A regular expression for more topics; "": none. */
+  /** A regular expression for additional topics, or "" for none. */
   readonly pattern: string;
-  /** What it shall consume when the group is stable. */
+  /** The member's target assignment. */
   readonly target: TopicPartitions;
 }
 
-/** A group of the protocol of KIP-848. */
+/** A consumer protocol group (KIP-848). */
 export interface DescribedConsumers {
   readonly kind: "consumer";
   readonly state: GroupState;
@@ -54,51 +54,51 @@ export interface DescribedShare {
   readonly members: readonly Omit<ConsumerMember, "pattern" | "target">[];
 }
 
-/** One group with its members. */
+/** The description of a group of any kind, including its members. */
 export type DescribedGroup = DescribedClassic | DescribedConsumers | DescribedShare;
 
-/** What classic groups that consume topics call their protocol. Others assign something else than partitions. */
+/** The protocol type of classic consumer groups. Groups of other types assign resources other than partitions. */
 export const CONSUMER = "consumer";
 const DECODER = new TextDecoder();
 
-/** What a member says about itself, whatever its protocol. */
+/** The member attributes that all group protocols share. */
 export interface MemberInfo {
   readonly id: string;
-  /** A static member's own name (KIP-345). */
+  /** The `group.instance.id` of a static member (KIP-345). */
   readonly instanceId: string | null;
   clientId: string;
   clientHost: string;
   rebalanceTimeoutMs: number;
 }
 
-/** See the table above. */
+/** The state of a classic group. `classic_group.ts` describes the transitions. */
 export type ClassicState = "empty" | "joining" | "syncing" | "stable";
 
-/** What the members have agreed on in the last rebalance. */
-export interface Agreement {
+/** The outcome of a classic group's last rebalance. */
+export interface RebalanceResult {
   generation: number;
   protocolType: string;
   protocol: string;
-  /** A member's id. */
+  /** The member id of the group leader. */
   leader: string;
 }
 
-/** One member. */
+/** The persisted state of a classic group's member. */
 export interface SavedMember extends Readonly<MemberInfo> {
   readonly sessionTimeoutMs: number;
-  /** What it said in the chosen protocol, as Base64. */
+  /** Member metadata for the selected protocol, in Base64. */
   readonly metadata: string;
-  /** As Base64. */
+  /** The member's assignment, in Base64. */
   readonly assignment: string;
 }
 
-/** The state of the group, as its coordinator saves it after each rebalance for the next one. */
-export interface SavedClassic extends Readonly<Agreement> {
+/** The state of a classic group, which the coordinator persists after each rebalance. */
+export interface SavedClassic extends Readonly<RebalanceResult> {
   readonly kind: "classic";
   readonly members: readonly SavedMember[];
 }
 
-/** Describes a classic group. Its members' assignments are valid while it is stable. */
+/** Describes a classic group. Assignments are reported only while the group is stable. */
 export function describeClassic(record: SavedClassic, state: ClassicState): DescribedClassic {
   const isConsuming = state === "stable" && record.protocolType === CONSUMER;
   const members = record.members.map((member) => ({
@@ -109,7 +109,7 @@ export function describeClassic(record: SavedClassic, state: ClassicState): Desc
 }
 
 /**
- * Reads the assignment that a group's leader has sent: the client's own format, which no version of Kafka has changed.
+ * Decodes an assignment in Kafka's `ConsumerProtocolAssignment` format, whose layout is the same in all versions.
  *
  * | bytes | field |
  * | ----- | ----- |
@@ -117,9 +117,9 @@ export function describeClassic(record: SavedClassic, state: ClassicState): Desc
  * | 4 | number of topics. For each: |
  * | 2, n | name |
  * | 4, 4n | number of partitions, and each index |
- * | rest | the client's own |
+ * | remainder | user data |
  *
- * What isn't in this format counts as no partitions: the coordinator passes anything on.
+ * Returns no partitions for malformed input, because the coordinator relays assignments without validating them.
  */
 export function assignedPartitions(assignment: Uint8Array): TopicPartitions {
   return readTopics(assignment, (topic, int32) => {
@@ -129,8 +129,8 @@ export function assignedPartitions(assignment: Uint8Array): TopicPartitions {
   });
 }
 
-/** Reads what a member subscribes to. The format is the same, without partitions. */
-export function namedTopics(subscription: Uint8Array): string[] {
+/** Decodes the topics of a subscription. The format is that of an assignment, without the partitions. */
+export function subscribedTopics(subscription: Uint8Array): string[] {
   return readTopics(subscription, (topic) => topic);
 }
 
@@ -145,7 +145,7 @@ function readTopics<T>(
   try {
     for (let topics = int32(); topics > 0; topics--) {
       const nameBytes = view.getInt16(at);
-      // ⛔ A member can send anything. A name that leads back would be read for hours, in which the node does nothing else.
+      // ⛔ The input is untrusted. A negative length would move the position backwards and block the node for hours.
       if (nameBytes <= 0) return [];
       const end = at + 2 + nameBytes;
       const topic = DECODER.decode(bytes.subarray(at + 2, end));

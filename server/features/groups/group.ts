@@ -1,5 +1,5 @@
 /**
- * What the coordinator asks of any group, whatever protocol its members use, and what all groups have in common.
+ * The interface between the coordinator and a group of any kind, and the code that all kinds share.
  *
  * @module
  */
@@ -9,93 +9,93 @@ import type { PartitionId } from "./assignor.ts";
 import type { DescribedGroup, GroupKind, GroupState, MemberInfo } from "./described_group.ts";
 import { GroupError } from "./group_error.ts";
 
-/** Members of a group. */
+/** Maximum number of members in a group. */
 export const MEMBERS_MAX = 10_000;
-/** Bytes of all subscriptions and assignments of a group. They are written as one entry. */
+/** Maximum total size of a group's subscriptions and assignments, in bytes. They are written as one record. */
 export const GROUP_BYTES_MAX = 4 * 1024 * 1024;
-/** What a member takes in the coordinator's memory, beside what it says, bytes. */
+/** Coordinator memory per member, excluding member metadata, in bytes. */
 export const MEMBER_BYTES = 500;
 
-/** Who asks. */
+/** Identifies the member that sends a request. */
 export interface MemberIdentity {
-  /** "": it has none yet. */
+  /** Empty if the member has no id yet. */
   readonly memberId: string;
-  /** A static member keeps its place while it restarts (KIP-345). */
+  /** The id of a static member, which keeps its membership across restarts (KIP-345). */
   readonly instanceId: string | null;
 }
 
-/** Who asks, and in which generation. -1: it uses no generations. */
+/** A member's identity and generation. The generation is -1 for a client without group management. */
 export interface MemberOfGeneration extends MemberIdentity {
   readonly generation: number;
 }
 
-/** Returns only that. */
+/** Returns a copy with only the fields of {@link MemberInfo}. */
 export function infoOf(
   { clientHost, clientId, id, instanceId, rebalanceTimeoutMs }: MemberInfo,
 ): MemberInfo {
   return { id, instanceId, clientId, clientHost, rebalanceTimeoutMs };
 }
 
-/** Called once, maybe much later. */
+/** A response callback. It is called once, possibly after a long delay. */
 export type Reply<T> = (result: T | Error) => void;
 
-/** What every group is made from. `Saved`: its state, for the next coordinator. */
+/** Dependencies of any group. `Saved` is the type of its persisted state. */
 export interface GroupParts<Saved> {
   readonly groupId: string;
   readonly newId: () => string;
-  /** What all members say is about to have so many bytes. @throws {GroupError} if there is no room for that. */
+  /** Called before the members' memory use changes to `bytes`. @throws {GroupError} if the memory share is full. */
   readonly onResize: (bytes: number) => void;
-  /** Makes the state durable, and then calls `done` with the time, and with an error if that failed. */
+  /** Persists the state, then calls `done` with the current time and the error, if any. */
   readonly save: (state: Saved, done: (nowMs: number, error: unknown) => void) => void;
 }
 
-/** One group. Its members use a protocol, whose requests only groups of that kind have. */
+/** The operations that all groups support. Each kind of group adds the requests of its own protocol. */
 export interface Group {
   readonly id: string;
   readonly kind: GroupKind;
   readonly state: GroupState;
-  /** What the members call their protocol. "": there was never one. */
+  /** The members' protocol type. Empty if the group never had a member. */
   readonly protocolType: string;
   readonly generation: number;
   /** The names of the topics that members subscribe to. */
   readonly topics: ReadonlySet<string>;
-  /** Whether a member waits for an answer. */
+  /** Whether any member has a pending request. */
   readonly hasWaiting: boolean;
-  /** Nobody is in it, or about to join. */
+  /** Whether the group has no members and no pending members. */
   readonly isUnused: boolean;
   readonly memberCount: number;
-  /** Nobody has ever been in it. */
+  /** Whether the group has never had a member. */
   readonly isNew: boolean;
-  /** When {@link tick} is to be called next. */
+  /** Time at which {@link tick} must be called next. */
   readonly deadlineMs: number;
-  /** Removes a member. A static one can be named by its instance id alone. */
+  /** Removes a member. The instance id is sufficient to identify a static member. */
   leave(member: MemberIdentity, nowMs: number): void;
   /**
-   * ⛔ Allows a commit of offsets only to members of the present generation, or to anybody while there are no members.
+   * ⛔ Allows offset commits only from members of the current generation, or from any client while the group is empty.
    *
    * @throws {GroupError}
    */
   mustAllowCommit(member: MemberOfGeneration, nowMs: number): void;
-  /** Checks that the member may commit for this partition, if the coordinator knows who consumes it. @throws {GroupError} */
+  /** Checks that the member may commit for the partition, if the coordinator tracks ownership. @throws {GroupError} */
   mustOwn(member: MemberOfGeneration, partition: PartitionId): void;
-  /** Checks that somebody who asks for offsets is a member, and not an old one, if the protocol wants that. */
+  /** Checks that an offset fetch comes from a member with a current epoch, if the protocol requires it. */
   mustBeMember(member: MemberOfGeneration): void;
-  /** Does what is due. */
+  /** Handles expired timeouts. */
   tick(nowMs: number): void;
-  /** Answers everyone who waits: another coordinator goes on with the group. */
+  /** Fails all pending requests, because the group moves to another coordinator. */
   close(reason: Error): void;
-  /** Describes it with its members. `nameOf`: the partition's name; `null`: its topic was deleted. */
+  /** Describes the group and its members. `nameOf` returns a partition's name, or `null` if its topic was deleted. */
   describe(nameOf: (partition: PartitionId) => string | null): DescribedGroup;
 }
 
-/** Declares {@link MEMBERS_MAX} as a limit, for the largest of the groups. */
+/** Declares the limit {@link MEMBERS_MAX}. Its usage is the size of the largest group. */
 export function memberLimit(
   groups: () => IteratorObject<{ readonly group: Pick<Group, "id" | "memberCount"> }>,
 ): Limit {
   return {
     limit: "group_members",
-    what: "members of one group",
-    advice: "At the limit no consumer can join. Use fewer consumers, or divide them among groups",
+    what: "members per group",
+    advice: "At the limit, new consumers can't join. Use fewer consumers, or split the group",
     max: MEMBERS_MAX,
     use: () =>
       highestUse(
@@ -104,12 +104,12 @@ export function memberLimit(
   };
 }
 
-/** Members by their ids, in the order in which they joined. Change it by {@link add} and {@link remove} only. */
+/** A group's members by id, in join order. Modify it only through {@link add} and {@link remove}. */
 export class GroupMembers<
   Member extends { readonly id: string; readonly instanceId: string | null },
 > extends Map<string, Member> {
   readonly #groupId: string;
-  /** Static members by their instance ids. */
+  /** Static members by instance id. */
   readonly #instances: Map<string, Member> = new Map();
 
   constructor(groupId: string) {
@@ -136,23 +136,23 @@ export class GroupMembers<
   mustFind({ instanceId, memberId }: MemberIdentity): Member {
     const known = this.withInstanceId(instanceId);
     if (known !== undefined && known.id !== memberId) {
-      const text = `another member has the instance id ${instanceId} now`;
+      const text = `instance id ${instanceId} now belongs to another member`;
       throw new GroupError("fencedInstance", text);
     }
     const member = this.get(memberId);
     if (member !== undefined && (instanceId === null || known !== undefined)) return member;
-    throw new GroupError("unknownMember", `${this.#groupId} has no member ${memberId}`);
+    throw new GroupError("unknownMember", `member ${memberId} is not in group ${this.#groupId}`);
   }
 
-  /** The same for who leaves: a static member may name its instance id alone. */
+  /** Like {@link mustFind}, for LeaveGroup, in which a static member may send only its instance id. */
   mustFindLeaving({ instanceId, memberId }: MemberIdentity): Member {
     const id = memberId === "" ? this.withInstanceId(instanceId)?.id ?? "" : memberId;
     return this.mustFind({ memberId: id, instanceId });
   }
 }
 
-/** What was named most often; of several, the first one. `undefined`: nothing was named. */
-export function mostNamed(names: Iterable<string>): string | undefined {
+/** Returns the most frequent name, or `undefined` if there are none. The first name wins a tie. */
+export function mostFrequent(names: Iterable<string>): string | undefined {
   const votes = Map.groupBy(names, String);
   return [...votes].sort(([, a], [, b]) => b.length - a.length)[0]?.[0];
 }

@@ -1,5 +1,5 @@
 /**
- * What any node does with groups for its clients: it asks the coordinator, which may be itself (`coordinator_calls.ts`).
+ * Group operations that any node accepts and routes to the coordinator (`coordinator_calls.ts`).
  *
  * @module
  */
@@ -13,17 +13,17 @@ import {
   type ResetTarget,
   UnknownTopicError,
 } from "../../common/mod.ts";
-import { type Cursors, INTERNAL_OFFSETS_TOPIC, type Move } from "./offsets/mod.ts";
+import { type CommittedOffsets, INTERNAL_OFFSETS_TOPIC, type OffsetCommit } from "./offsets/mod.ts";
 import { type PartitionInfo, partitionName, topicOfPartition } from "../../metadata/mod.ts";
 import { routeOffsetAt, type Routes } from "../../partitions/mod.ts";
 import { defineService, type LocalEndpoints, serve } from "../../rpc/mod.ts";
 import type { GroupCoordinator } from "./coordinator.ts";
 import { callCoordinator, type CoordinatorEndpoint, coordinatorRpc } from "./coordinator_calls.ts";
 import type { DescribedGroup } from "./described_group.ts";
-import { GroupError, noGroup } from "./group_error.ts";
-import { type MembersReport, membersText } from "./member_report.ts";
+import { GroupError, groupNotFound } from "./group_error.ts";
+import { type MembersReport, notEmptyMessage } from "./member_report.ts";
 
-/** Declares the coordinator's method of this name, whose first parameter is the segment. */
+/** Declares an RPC for the named coordinator method. The method's first parameter must be the segment. */
 function groupRpc<Name extends keyof GroupCoordinator>(options: { isIdempotent: boolean }) {
   type Parts = GroupCoordinator[Name] extends
     (segment: never, ...args: infer Args) => Promise<infer Response> ? [Args, Response] : never;
@@ -34,40 +34,40 @@ const GROUP_RPC = defineService("groups", {
   delete: groupRpc<"delete">({ isIdempotent: false }),
   deleteOffsets: groupRpc<"deleteOffsets">({ isIdempotent: false }),
   describe: groupRpc<"describe">({ isIdempotent: true }),
-  move: groupRpc<"move">({ isIdempotent: false }),
+  commitAsNonMember: groupRpc<"commitAsNonMember">({ isIdempotent: false }),
   reportMembers: groupRpc<"reportMembers">({ isIdempotent: true }),
 });
 
-/** Serves the calls of all nodes to this node's group coordinator. */
+/** Serves the group RPCs with the local coordinator. */
 export function serveGroups(coordinator: () => GroupCoordinator): LocalEndpoints<typeof GROUP_RPC> {
   return serve(GROUP_RPC, {
     delete: (request) => coordinator().delete(...request),
     deleteOffsets: (request) => coordinator().deleteOffsets(...request),
     describe: (request) => coordinator().describe(...request),
-    move: (request) => coordinator().move(...request),
+    commitAsNonMember: (request) => coordinator().commitAsNonMember(...request),
     reportMembers: (request) => coordinator().reportMembers(...request),
   });
 }
 
-/** Partitions that a reset looks at together. */
+/** Maximum number of concurrent offset lookups in a reset. */
 const LOOKUP_LIMIT = { concurrency: 16 };
 
-/** What the calls need. */
+/** Dependencies of {@link GroupCalls}. */
 export interface GroupCallsParts {
   readonly clock: Clock;
   readonly coordinator: () => GroupCoordinator;
-  readonly cursors: Cursors;
+  readonly committedOffsets: CommittedOffsets;
   readonly routes: Routes;
-  /** Creates the topic of committed offsets unless it exists. */
+  /** Creates the offsets topic if it doesn't exist. */
   readonly register: () => Promise<void>;
-  /** The range of offsets that can be read. */
+  /** Returns a partition's range of readable offsets. */
   readonly offsets: (
     partition: string,
     topicId: string,
   ) => Promise<{ first: number; next: number }>;
 }
 
-/** One per node. */
+/** The client side of the group RPCs. The broker calls it for administrative operations on groups. */
 export class GroupCalls {
   readonly #parts: GroupCallsParts;
   readonly #rpc: ReturnType<typeof serveGroups>;
@@ -77,34 +77,34 @@ export class GroupCalls {
     this.#parts = parts;
   }
 
-  /** @throws {GroupError} `unknownGroup`, if no group has ever needed a coordinator. */
+  /** @throws {GroupError} `unknownGroup` if the offsets topic doesn't exist yet. */
   #call<Args extends unknown[], Response>(
     endpoint: CoordinatorEndpoint<Args, Response>,
     ...args: NoInfer<Args>
   ): Promise<Response> {
     return callCoordinator(this.#parts.routes, endpoint, args).catch((error) => {
-      throw error instanceof UnknownTopicError ? noGroup(`${args[0]}`) : error;
+      throw error instanceof UnknownTopicError ? groupNotFound(`${args[0]}`) : error;
     });
   }
 
-  /** Moves a group in several partitions, or in none of them. Offsets that these don't have are not refused. */
-  async commitGroupOffsets(group: string, moves: readonly Move[], owner: string): Promise<void> {
+  /** Commits offsets for several partitions atomically. It doesn't check that the offsets are in range. */
+  async commitGroupOffsets(group: string, commits: readonly OffsetCommit[], owner: string): Promise<void> {
     const { register, routes } = this.#parts;
     if (routes.partitionNow(INTERNAL_OFFSETS_TOPIC) === undefined) await register();
-    await this.#call(this.#rpc.move, group, moves, owner);
+    await this.#call(this.#rpc.commitAsNonMember, group, commits, owner);
   }
 
-  /** Deletes a group without members, with its positions. */
+  /** Deletes an empty group and its committed offsets. */
   delete(group: string): Promise<void> {
     return this.#call(this.#rpc.delete, group);
   }
 
-  /** Describes a group. `null`: there is none. */
+  /** Describes a group. Returns `null` if it doesn't exist. */
   describe(group: string): Promise<DescribedGroup | null> {
     return this.#call(this.#rpc.describe, group).catch(ifUnknown(null));
   }
 
-  /** Forgets offsets of partitions that no member consumes. Returns an error or `null` for each. */
+  /** Deletes committed offsets, except for subscribed topics. Returns an error or `null` per partition. */
   async deleteOffsets(
     group: string,
     partitions: readonly string[],
@@ -113,11 +113,11 @@ export class GroupCalls {
     return partitions.map((partition) => {
       const topic = topicOfPartition(partition);
       if (!subscribed.has(topic)) return null;
-      return new GroupError("subscribed", `members of ${group} subscribe to ${topic}`);
+      return new GroupError("subscribed", `group ${group} is still subscribed to topic ${topic}`);
     });
   }
 
-  /** Reports the members of one group, or of all. Groups that only have positions may be missing. */
+  /** Reports the members of one group, or of all groups. Groups that have only committed offsets may be omitted. */
   async members(group: string | null): Promise<MembersReport[]> {
     const found: MembersReport[] = [];
     for (let after = "";;) {
@@ -129,35 +129,35 @@ export class GroupCalls {
   }
 
   /**
-   * Moves a group in one partition or all of a topic, in all or none: to the first message, the end, an offset or a time.
-   * Returns what changes, or would change. `owner`: whose share a new group is part of.
+   * Atomically resets a group's offsets in one or all partitions of a topic: to the start, the end, an offset or a
+   * timestamp. Returns the changes, also for a dry run. A new group is charged to the memory share of `owner`.
    *
    * @throws {GroupError} if the group has members.
    */
   async reset(group: string, target: ResetTarget, owner: string = ""): Promise<OffsetChange[]> {
-    const { clock, cursors, routes } = this.#parts;
+    const { clock, committedOffsets, routes } = this.#parts;
     const { isDryRun, partition: index = null, to, topic } = target;
     const known = await routes.mustFindPartition(partitionName(topic, index ?? 0));
-    const asked = index === null ? known.topic.partitions : [known];
-    if (typeof to === "object" && "offset" in to && asked.length > 1) {
-      throw new PartitionNeededError(topic, asked.length);
+    const requested = index === null ? known.topic.partitions : [known];
+    if (typeof to === "object" && "offset" in to && requested.length > 1) {
+      throw new PartitionNeededError(topic, requested.length);
     }
-    // Also for a dry run: it would promise what the reset itself refuses.
+    // A dry run checks this too, so that it doesn't report changes that the real reset would reject.
     const [members] = await this.members(group);
     if (members !== undefined && members.members.length > 0) {
-      throw new GroupError("notEmpty", membersText(members));
+      throw new GroupError("notEmpty", notEmptyMessage(members));
     }
-    const found = await mapConcurrently(asked, (each) => this.#findOffset(each, to), LOOKUP_LIMIT);
-    const before = await cursors.positionsOf(group, null);
-    // What only Kafka clients have committed is forgotten some time after its last member. It stays so.
-    const isKafka = members !== undefined || [...before.values()].some(({ note }) => note !== null);
+    const found = await mapConcurrently(requested, (each) => this.#findOffset(each, to), LOOKUP_LIMIT);
+    const before = await committedOffsets.fetchOffsets(group, null);
+    // The offsets of a Kafka group expire after it becomes empty. A reset preserves that.
+    const isKafka = members !== undefined || [...before.values()].some(({ commitMetadata }) => commitMetadata !== null);
     const committedMs = Math.max(0, Math.round(clock.wallMs()));
-    const note = isKafka ? { leaderEpoch: -1, committedMs, metadata: "" } : null;
-    const moves = asked.map((partition, i) => (
-      { partition: identityOf(partition), cursor: group, offset: found[i]!, note }
+    const commitMetadata = isKafka ? { leaderEpoch: -1, committedMs, metadata: "" } : null;
+    const commits = requested.map((partition, i) => (
+      { partition: identityOf(partition), groupId: group, offset: found[i]!, commitMetadata }
     ));
-    if (!isDryRun) await this.commitGroupOffsets(group, moves, owner);
-    return asked.map(({ index, name }, i) => (
+    if (!isDryRun) await this.commitGroupOffsets(group, commits, owner);
+    return requested.map(({ index, name }, i) => (
       { topic, partition: index, from: before.get(name)?.offset ?? null, to: found[i]! }
     ));
   }
@@ -170,7 +170,7 @@ export class GroupCalls {
     if ("time" in to) return (await routeOffsetAt(routes, name, to.time))?.offset ?? next;
     if (to.offset >= first && to.offset <= next) return to.offset;
     throw new OffsetOutOfRangeError(
-      `${name} has the offsets ${first} to ${next}, not ${to.offset}`,
+      `offset ${to.offset} is out of range for ${name}: expected ${first} to ${next}`,
     );
   }
 }
@@ -182,7 +182,7 @@ function ifUnknown<T>(none: T): (error: unknown) => T {
   };
 }
 
-/** What is sent of a partition. */
-function identityOf({ topicEpoch, name }: PartitionInfo): Move["partition"] {
+/** Returns only the fields that identify the partition in an RPC. */
+function identityOf({ topicEpoch, name }: PartitionInfo): OffsetCommit["partition"] {
   return { topicEpoch, name };
 }

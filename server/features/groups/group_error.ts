@@ -1,35 +1,35 @@
 /**
- * What members of groups are told when a request can't be done.
+ * Errors of group requests.
  *
  * @module
  */
 
 import { NotLeaderError, RejectedError } from "../../common/mod.ts";
 
-/** Why. Kafka's protocol has a code for each (protocols/kafka/apis/error_table.ts). */
+/** The reason for a {@link GroupError}. Each maps to a Kafka error code (protocols/kafka/apis/error_table.ts). */
 export type GroupProblem =
-  /** It can't be done at the moment. The client tries again. */
+  /** The coordinator is temporarily unavailable. The client retries. */
   | "unavailable"
   | "invalidGroup"
   | "invalidSessionTimeout"
-  /** The group has another kind of members, or no assignment strategy that all of them know. */
+  /** The group has a different protocol type, or no assignment protocol is common to all members. */
   | "inconsistentProtocol"
-  /** The member has got its id now, and must join again with it (KIP-394). */
+  /** The member was assigned an id, and must rejoin with it (KIP-394). */
   | "memberIdRequired"
   | "unknownMember"
-  /** Another member with the same instance id has taken its place (KIP-345). */
+  /** A newer member with the same instance id has replaced this one (KIP-345). */
   | "fencedInstance"
   | "illegalGeneration"
-  /** The member must give up its partitions, and join again. */
+  /** The member must abandon its partitions and rejoin. */
   | "fencedEpoch"
-  /** The partition has another owner now, or the member has a newer epoch. */
+  /** The partition was reassigned, or the member has a newer epoch. */
   | "staleEpoch"
-  /** The member with this instance id hasn't left. */
+  /** The instance id belongs to a member that hasn't left. */
   | "unreleasedInstance"
   | "unsupportedAssignor"
   | "invalidPattern"
   | "invalidRequest"
-  /** The member must join again. */
+  /** A rebalance is in progress. The member must rejoin. */
   | "rebalancing"
   | "full"
   | "tooLarge"
@@ -38,9 +38,9 @@ export type GroupProblem =
   | "subscribed"
   | "metadataTooLarge";
 
-/** Nothing was done. */
+/** A group request was rejected and had no effect. */
 export class GroupError extends RejectedError {
-  /** The new id, for `memberIdRequired`. */
+  /** The assigned member id, for `memberIdRequired`. */
   readonly memberId: string;
 
   constructor(readonly problem: GroupProblem, message: string, { memberId = "" } = {}) {
@@ -53,18 +53,18 @@ export class GroupError extends RejectedError {
   }
 }
 
-/** Says that there is no such group. */
-export function noGroup(groupId: string): GroupError {
-  return new GroupError("unknownGroup", `there is no group ${groupId}`);
+/** Returns the error for a group that doesn't exist. */
+export function groupNotFound(groupId: string): GroupError {
+  return new GroupError("unknownGroup", `group ${groupId} not found`);
 }
 
-/** Returns what members are told when the group could not be saved. */
+/** Converts a failure to persist a group into the error for its members. */
 export function unsaved(error: unknown): Error {
   if (error instanceof GroupError || error instanceof NotLeaderError) return error;
-  return new GroupError("unavailable", `the group could not be saved: ${(error as Error).message}`);
+  return new GroupError("unavailable", `failed to persist the group: ${(error as Error).message}`);
 }
 
-/** Calls `task`, and returns what it throws; `null`: nothing. */
+/** Calls `task` and returns the error that it throws, or `null` if it succeeds. */
 export function errorOf(task: () => void): unknown | null {
   try {
     task();

@@ -5,7 +5,7 @@ import { GroupMembers } from "./group.ts";
 const refusedAs = (problem: string) => (error: unknown) =>
   error instanceof GroupError && error.problem === problem;
 
-Deno.test("GroupMembers frees an instance id with its member", () => {
+Deno.test("GroupMembers releases an instance id when its member is removed", () => {
   const members = new GroupMembers("g");
   const first = { id: "a", instanceId: "host-1" };
   members.add(first);

@@ -1,10 +1,10 @@
 /**
- * The memory of groups and cursors, as the coordinator shares it out. Each owner has a part of
- * the share `groups` of `--memory`. Who has no room left loses its oldest groups and cursors without members first, and only
- * then is refused.
+ * Memory accounting for groups and committed offsets. Each owner gets a fair share of the `groups` memory share of
+ * `--memory`. When an owner's share is full, its least recently used empty groups are evicted with their offsets.
+ * Requests are rejected only if there is nothing to evict.
  *
- * The table of cursors counts what is committed. Two things are added here: what groups keep in the
- * coordinator's memory, and what is being written.
+ * The offset table accounts for committed data. This module adds the groups in the coordinator's memory and the
+ * writes in flight.
  *
  * @module
  */
@@ -12,9 +12,9 @@
 import { type Clock, type Logger, LogLimiter } from "../../../world/mod.ts";
 import {
   bytesOf,
-  type Cursors,
-  GROUP_ITSELF,
-  type Move,
+  type CommittedOffsets,
+  GROUP_STATE,
+  type OffsetCommit,
   type OffsetTable,
   type StoredOffset,
 } from "./offsets/mod.ts";
@@ -23,92 +23,92 @@ import type { HeldRequest } from "./classic_group.ts";
 import { GroupError } from "./group_error.ts";
 
 /**
- * What a group takes in the coordinator's memory, without what its members say, bytes: measured by what a node grows, garbage
- * included.
+ * Coordinator memory per group, excluding member metadata, in bytes. Measured as the growth of the process, including
+ * garbage.
  */
 export const GROUP_BYTES = 9000;
-/** A request in a buffer up to this size isn't counted, bytes: any connection may have one. So a full share stops no rebalance. */
+/** Request buffers up to this size are not charged, so a full share doesn't block rebalances. In bytes. */
 const HELD_BYTES_FREE = 64 * 1024;
-/** At least this part of what an owner has is forgotten at once: to look for the oldest takes time. */
+/** Minimum fraction of an owner's usage to evict at once, because finding the oldest groups is expensive. */
 const EVICTED_FRACTION = 1 / 8;
-/** Who has nothing to forget is refused without another look for so long, milliseconds. */
+/** After an eviction finds nothing, the owner's requests are rejected without a new scan for this many milliseconds. */
 const FULL_MS = 1000;
-/** A request looks so often for room that others take at the same time. */
+/** Maximum number of attempts per request. Concurrent requests may use up the memory that an eviction freed. */
 const ATTEMPTS = 10;
-/** Estimate for one more attempt, in milliseconds. */
+/** Estimated CPU time of a retry, in milliseconds. */
 const RETRY_MS = 0.25;
-/** It is logged at most so often that old groups were forgotten, milliseconds. */
-const LOGGED_MS = 60_000;
+/** Minimum interval between log lines about evictions, in milliseconds. */
+const LOG_INTERVAL_MS = 60_000;
 
-/** The positions and saved states to forget, by the names of their groups. */
-export type Forgetting = ReadonlyMap<string, readonly StoredOffset[]>;
+/** The committed offsets and group states to delete, by group id. */
+export type OffsetsToDelete = ReadonlyMap<string, readonly StoredOffset[]>;
 
 /**
- * Finds what is to be forgotten. `isMeant` gets the name, and when a Kafka client has used it last; `null`: a text client has
- * moved this cursor. ⛔ What is committed from here on stays: see `OffsetAppend.forget()`.
+ * Finds the offsets to delete. `predicate` receives the group id and the time of its last use by a Kafka client, or
+ * `null` for an offset that never expires. ⛔ Offsets committed after this scan survive: see `OffsetAppend.delete()`.
  */
 export async function findUnused(
   clock: Clock,
   table: OffsetTable,
-  isMeant: (name: string, usedMs: number | null) => boolean,
-): Promise<Forgetting> {
+  predicate: (name: string, usedMs: number | null) => boolean,
+): Promise<OffsetsToDelete> {
   const found = new Map<string, StoredOffset[]>();
-  await clock.turns.forEach(table.places(), (position) => {
-    const { cursor, note } = position;
-    const savedMs = table.placeOf(GROUP_ITSELF, cursor)?.note?.committedMs ?? 0;
-    if (!isMeant(cursor, note && Math.max(note.committedMs, savedMs))) return;
-    const positions = found.get(cursor) ?? [];
-    positions.push(position);
-    found.set(cursor, positions);
+  await clock.turns.forEach(table.entries(), (stored) => {
+    const { groupId, commitMetadata } = stored;
+    const savedMs = table.offsetOf(GROUP_STATE, groupId)?.commitMetadata?.committedMs ?? 0;
+    if (!predicate(groupId, commitMetadata && Math.max(commitMetadata.committedMs, savedMs))) return;
+    const committed = found.get(groupId) ?? [];
+    committed.push(stored);
+    found.set(groupId, committed);
   });
   return found;
 }
 
-/** The owner's share is full. */
+/** The owner's memory share is full. */
 export class GroupShareError extends GroupError {
-  /** @param bytes How much more it would need. */
+  /** @param bytes The additional memory that the request needs. */
   constructor(readonly bytes: number, message: string) {
     super("full", message);
   }
 }
 
-/** What the shares need. */
+/** Dependencies of {@link GroupShares}. */
 export interface GroupSharesParts {
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly cursors: Pick<Cursors, "table">;
+  readonly committedOffsets: Pick<CommittedOffsets, "table">;
   readonly metadata: () => Pick<MetadataState, "format" | "users">;
-  /** The owner of a group in the coordinator's memory. */
+  /** Returns the owner of a group that the coordinator has loaded. */
   readonly liveOwnerOf: (name: string) => string | undefined;
   /** Whether the group has members. */
   readonly hasMembers: (name: string) => boolean;
-  /** Forgets those groups that still have no members. It calls `isIdle` right before it forgets one. */
-  readonly forget: (groups: Forgetting, isIdle: (name: string) => boolean) => Promise<void>;
+  /** Deletes the groups that are still empty. It calls `isIdle` immediately before it deletes each one. */
+  readonly deleteUnused: (groups: OffsetsToDelete, isIdle: (name: string) => boolean) => Promise<void>;
 }
 
-/** One per coordinator. */
+/** Charges group memory to its owners and evicts inactive groups. The group coordinator owns and calls it. */
 export class GroupShares {
   readonly #parts: GroupSharesParts;
-  /** Searches for room, by their owners. Those that found nothing stay for {@link FULL_MS}. */
-  readonly #searches: Map<string, Promise<boolean>> = new Map();
-  readonly #evictionLog = new LogLimiter({ intervalMs: LOGGED_MS });
+  /** Evictions in progress, by owner. One that found nothing stays in the map for {@link FULL_MS}. */
+  readonly #evictions: Map<string, Promise<boolean>> = new Map();
+  readonly #evictionLog = new LogLimiter({ intervalMs: LOG_INTERVAL_MS });
 
   constructor(parts: GroupSharesParts) {
     this.#parts = parts;
   }
 
   /**
-   * Whose share a group or cursor is part of: who made it, or else `caller`. What belongs to a removed user, or to
-   * everybody, becomes part of the next user's share who uses it.
+   * Returns the user that a group is charged to: its creator, or `caller` for a new group. A group that belongs to a
+   * removed user or to `anonymous` passes to the next user that accesses it.
    */
   ownerOf(name: string, caller: string): string {
-    const { cursors, liveOwnerOf } = this.#parts;
-    const owner = liveOwnerOf(name) ?? cursors.table.names.get(name)?.owner ?? "";
+    const { committedOffsets, liveOwnerOf } = this.#parts;
+    const owner = liveOwnerOf(name) ?? committedOffsets.table.names.get(name)?.owner ?? "";
     const isFree = owner === "" || owner === ANONYMOUS || this.#isRemoved(owner);
     return isFree && caller !== "" ? caller : owner;
   }
 
-  /** Names of callers that are no users begin with `@`. */
+  /** Whether the owner is a user that no longer exists. Principals that start with `@` are not users. */
   #isRemoved(owner: string): boolean {
     const { users } = this.#parts.metadata();
     return owner !== "" && owner !== ANONYMOUS && !owner.startsWith("@") &&
@@ -116,71 +116,68 @@ export class GroupShares {
   }
 
   #capacityFor(owner: string): number {
-    const { cursors, metadata } = this.#parts;
+    const { committedOffsets, metadata } = this.#parts;
     const quota = metadata().users.byName.get(owner)?.quota.groupBytes ?? null;
-    return cursors.table.shares.capacityFor(owner, quota);
+    return committedOffsets.table.shares.capacityFor(owner, quota);
   }
 
-  /** The owner has so much more now; less, if it is negative. */
+  /** Adds `bytes` to the owner's usage. A negative value releases memory. */
   add(owner: string, bytes: number): void {
-    this.#parts.cursors.table.shares.add(owner, bytes);
+    this.#parts.committedOffsets.table.shares.add(owner, bytes);
   }
 
-  /** Makes a group in the coordinator's memory part of this owner's share. */
-  give(group: { owner: string; readonly bytes: number }, owner: string): void {
+  /** Transfers a loaded group to another owner's share. */
+  transfer(group: { owner: string; readonly bytes: number }, owner: string): void {
     this.add(group.owner, -group.bytes);
     this.add(owner, group.bytes);
     group.owner = owner;
   }
 
-  /** @throws {GroupShareError} if the owner can't have so much more. */
+  /** @throws {GroupShareError} if the owner's share has no capacity for `bytes` more. */
   mustHaveCapacity(owner: string, bytes: number): void {
-    const { shares } = this.#parts.cursors.table;
-    // Nobody's groups come from before there were owners.
+    const { shares } = this.#parts.committedOffsets.table;
+    // Groups without an owner predate ownership, and are not limited.
     if (bytes <= 0 || owner === "" || this.#capacityFor(owner) >= bytes) return;
     const mib = (count: number) => `${Math.ceil(count / 1024 / 1024)} MiB`;
     throw new GroupShareError(
       bytes,
-      `${owner} has no room for more groups and cursors: its own take ${
-        mib(shares.usedBy(owner))
-      }, and all ` +
-        `together ${mib(shares.total)} of at most ${
-          mib(shares.max)
-        }. Delete some, or have an administrator set ` +
-        `another share (walrus cli users quota <user> --group-bytes <bytes>) or a larger --memory`,
+      `user ${owner} has reached its memory limit for groups and committed offsets ` +
+        `(${mib(shares.usedBy(owner))} used; all users: ${mib(shares.total)} ` +
+        `of ${mib(shares.max)}): delete unused groups, raise the user's quota ` +
+        `(walrus cli users quota <user> --group-bytes <bytes>), or increase --memory`,
     );
   }
 
   /**
-   * Counts the memory of a request until `ask` has answered it. ⛔ That may take half an hour, in which it must not keep the
-   * room that all clients share for long requests.
+   * Charges a request's buffer to the owner until `handle` settles. ⛔ A rebalance may take half an hour. The request
+   * must not occupy the pool that all clients share for large requests during that time.
    *
    * @throws {GroupShareError}
    */
-  holding<T>(owner: string, held: HeldRequest | undefined, ask: () => Promise<T>): Promise<T> {
-    if (held === undefined || held.bytes <= HELD_BYTES_FREE) return ask();
+  withRequestMemory<T>(owner: string, held: HeldRequest | undefined, handle: () => Promise<T>): Promise<T> {
+    if (held === undefined || held.bytes <= HELD_BYTES_FREE) return handle();
     this.mustHaveCapacity(owner, held.bytes);
     this.add(owner, held.bytes);
-    let isAnswered = false;
-    const answer = Promise.try(ask).finally(() => {
-      isAnswered = true;
+    let isSettled = false;
+    const response = Promise.try(handle).finally(() => {
+      isSettled = true;
       this.add(owner, -held.bytes);
     });
-    // Not if it is refused at once: it may look for room and come again.
-    this.#parts.clock.soon(() => isAnswered || held.onCounted());
-    return answer;
+    // Skip the callback if the request is rejected immediately, because it may be retried after an eviction.
+    this.#parts.clock.soon(() => isSettled || held.onCounted());
+    return response;
   }
 
-  /** Writes moves of cursors. @throws {GroupShareError} if the owner has no room for them. */
+  /** Charges the commits to the owner while `write` runs. @throws {GroupShareError} if the owner's share is full. */
   async write(
     owner: string,
-    moves: readonly Move[],
+    commits: readonly OffsetCommit[],
     write: () => Promise<void>,
   ): Promise<void> {
-    let bytes = moves.reduce((sum, move) => sum + bytesOf(move.cursor, move), 0);
-    // Most moves are of cursors that exist. That is looked up only if it matters.
+    let bytes = commits.reduce((sum, commit) => sum + bytesOf(commit.groupId, commit), 0);
+    // Most commits overwrite an existing offset. Compute the exact growth only if the upper bound doesn't fit.
     if (this.#capacityFor(owner) < bytes) {
-      bytes = Math.max(0, this.#parts.cursors.table.growthBy(moves));
+      bytes = Math.max(0, this.#parts.committedOffsets.table.growthBy(commits));
       this.mustHaveCapacity(owner, bytes);
     }
     this.add(owner, bytes);
@@ -191,64 +188,64 @@ export class GroupShares {
     }
   }
 
-  /** Does something that may need room, and makes some if there is none. */
-  async within<T>(owner: () => string, task: () => Promise<T>): Promise<T> {
+  /** Runs `task`. If the owner's share is full, evicts groups and retries. */
+  async withEviction<T>(owner: () => string, task: () => Promise<T>): Promise<T> {
     for (let attempt = 1;; attempt++) {
       try {
         return await task();
       } catch (error) {
         if (!(error instanceof GroupShareError) || attempt === ATTEMPTS) throw error;
-        if (!await this.#search(owner(), error.bytes)) throw error;
-        // Hundreds of requests may have shared the search.
+        if (!await this.#evictOnce(owner(), error.bytes)) throw error;
+        // Hundreds of requests may have waited for the same eviction, so spread their retries over several turns.
         await this.#parts.clock.turns.admit("request", RETRY_MS);
       }
     }
   }
 
-  /** Returns whether there may be room now. Requests at the same time share a search. */
-  #search(owner: string, bytes: number): Promise<boolean> {
-    const known = this.#searches.get(owner);
+  /** Evicts groups, and returns whether the share may have capacity now. Concurrent requests share one eviction. */
+  #evictOnce(owner: string, bytes: number): Promise<boolean> {
+    const known = this.#evictions.get(owner);
     if (known !== undefined) return known;
     const search = this.#freeCapacity(owner, bytes);
-    this.#searches.set(owner, search);
-    const end = () => void this.#searches.delete(owner);
+    this.#evictions.set(owner, search);
+    const end = () => void this.#evictions.delete(owner);
     search.then((isFound) => isFound ? end() : this.#parts.clock.after(FULL_MS, end), end);
     return search;
   }
 
   async #freeCapacity(owner: string, bytes: number): Promise<boolean> {
-    const { clock, cursors: { table }, forget } = this.#parts;
+    const { clock, committedOffsets: { table }, deleteUnused } = this.#parts;
     const missing = bytes - this.#capacityFor(owner);
     if (missing <= 0) return true;
-    // ⛔ Y4: this node has a smaller budget than an earlier coordinator. That must not delete committed offsets.
+    // ⛔ Y4: this node has less memory than an earlier coordinator. That must not cause committed offsets to be deleted.
     if (table.shares.total > table.shares.max) return false;
     const wanted = Math.max(missing, table.shares.usedBy(owner) * EVICTED_FRACTION);
     const oldest = await this.#oldest(owner, wanted);
     if (oldest.size === 0) return false;
     this.#log(owner, [...oldest.keys()]);
-    // ⛔ The scans and the appends take several turns. A group that has committed meanwhile is the newest, and stays.
+    // ⛔ The scans and appends span several turns. A group that commits in the meantime is active, and is not evicted.
     const isIdle = (name: string) => table.names.get(name)?.usedAt === oldest.get(name);
-    await forget(await findUnused(clock, table, (name) => oldest.has(name)), isIdle);
+    await deleteUnused(await findUnused(clock, table, (name) => oldest.has(name)), isIdle);
     return true;
   }
 
   #log(owner: string, names: readonly string[]): void {
     const { clock, logger } = this.#parts;
     if (!this.#evictionLog.admit(clock.nowMs())) return;
-    logger.log("warn", "old groups and cursors were forgotten: their owner's share is full", {
+    logger.log("warn", "evicted inactive groups and their offsets; the user's memory share is full", {
       user: owner,
       groups: names.length,
       first: names[0]!,
     });
   }
 
-  /** Returns the least recently used names of the owner and of removed users, with their `usedAt`, until they total `bytes`. */
+  /** Selects least recently used groups of the owner and of removed users, up to `bytes`. Returns their `usedAt`. */
   async #oldest(owner: string, bytes: number): Promise<Map<string, number>> {
-    const { clock, cursors: { table }, hasMembers } = this.#parts;
+    const { clock, committedOffsets: { table }, hasMembers } = this.#parts;
     const unused: { name: string; bytes: number; usedAt: number }[] = [];
     await clock.turns.forEach(table.names, ([name, { bytes, owner: other, usedAt }]) => {
-      const isMeant = other === owner || this.#isRemoved(other);
-      if (isMeant && !hasMembers(name)) unused.push({ name, bytes, usedAt });
+      const predicate = other === owner || this.#isRemoved(other);
+      if (predicate && !hasMembers(name)) unused.push({ name, bytes, usedAt });
     });
     unused.sort((a, b) => a.usedAt - b.usedAt);
     const found = new Map<string, number>();

@@ -6,33 +6,33 @@ import type { OffsetTable } from "./offsets/mod.ts";
 import { Shares } from "../../quotas/mod.ts";
 import { GroupShareError, GroupShares, type GroupSharesParts } from "./group_shares.ts";
 
-/** Asks for more memory where one owner has an idle group of 1,000 bytes. Returns whether that is evicted. */
+/** Requests more memory while one owner has an idle group of 1,000 bytes. Returns whether that group is evicted. */
 async function isEvicted(bytesMax: number): Promise<boolean> {
   const clock = new SimClock(), shares = new Shares(bytesMax);
   shares.add("carol", 1000);
   const names = new Map([["idle", { owner: "carol", bytes: 1000, usedAt: 0 }]]);
-  const table = fake<OffsetTable>({ shares, names, places: () => [].values() });
+  const table = fake<OffsetTable>({ shares, names, entries: () => [].values() });
   let isForgotten = false;
   const groups = new GroupShares({
     clock,
     logger: silentLogger,
-    cursors: { table },
+    committedOffsets: { table },
     metadata: () => ({ users: { byName: new Map() } }) as ReturnType<GroupSharesParts["metadata"]>,
     liveOwnerOf: () => undefined,
     hasMembers: () => false,
-    forget: () => Promise.resolve(void (isForgotten = true)),
+    deleteUnused: () => Promise.resolve(void (isForgotten = true)),
   });
   const grow = () => Promise.try(() => groups.mustHaveCapacity("carol", 100));
-  await clock.settle(assert.rejects(groups.within(() => "carol", grow), GroupShareError));
+  await clock.settle(assert.rejects(groups.withEviction(() => "carol", grow), GroupShareError));
   return isForgotten;
 }
 
-Deno.test("GroupShares evicts no offsets because this node has a smaller memory budget", async () => {
+Deno.test("GroupShares doesn't evict offsets just because this node has less memory", async () => {
   assert.equal(await isEvicted(1500), true, "the share is full");
   assert.equal(await isEvicted(500), false);
 });
 
-Deno.test("GroupShares evicts no group that commits during the search", async () => {
+Deno.test("GroupShares doesn't evict a group that commits during the scan", async () => {
   const clock = new SimClock(), shares = new Shares(1500), count = 5000;
   shares.add("carol", 1000);
   const names = new Map(
@@ -41,17 +41,17 @@ Deno.test("GroupShares evicts no group that commits during the search", async ()
       (_, usedAt) => [`g${usedAt}`, { owner: "carol", bytes: 1, usedAt }],
     ),
   );
-  const places = () => names.keys().map((cursor) => ({ cursor, note: null }));
-  const table = fake<OffsetTable>({ shares, names, places, placeOf: () => undefined });
+  const entries = () => names.keys().map((groupId) => ({ groupId, commitMetadata: null }));
+  const table = fake<OffsetTable>({ shares, names, entries, offsetOf: () => undefined });
   const evicted: string[] = [];
   const groups = new GroupShares({
     clock,
     logger: silentLogger,
-    cursors: { table },
+    committedOffsets: { table },
     metadata: () => ({ users: { byName: new Map() } }) as ReturnType<GroupSharesParts["metadata"]>,
     liveOwnerOf: () => undefined,
     hasMembers: () => false,
-    forget: (found, isIdle) => {
+    deleteUnused: (found, isIdle) => {
       evicted.push(...found.keys().filter(isIdle));
       if (evicted.length > 0) shares.add("carol", -1000);
       return Promise.resolve();
@@ -59,6 +59,6 @@ Deno.test("GroupShares evicts no group that commits during the search", async ()
   });
   clock.soon(() => names.get("g0")!.usedAt = count);
   const grow = () => Promise.try(() => groups.mustHaveCapacity("carol", 100));
-  await clock.settle(groups.within(() => "carol", grow));
+  await clock.settle(groups.withEviction(() => "carol", grow));
   assert.deepEqual(evicted, ["g1"]);
 });

@@ -1,6 +1,6 @@
 /**
- * What the coordinator tells other nodes about groups and their members, for reports. It is sent as JSON: a later
- * version may add keys.
+ * The membership reports that the coordinator sends to other nodes. They are encoded as JSON, so later versions may add
+ * keys.
  *
  * @module
  */
@@ -9,20 +9,20 @@ import type { GroupReport } from "../../common/mod.ts";
 import type { DescribedGroup, TopicPartitions } from "./described_group.ts";
 
 /**
- * Members of one group in a report, characters of JSON. ⛔ In UTF-8 they are at most three times as long, which one message
- * to another node holds.
+ * Maximum size of one group's members in a report, in characters of JSON. ⛔ The UTF-8 encoding is at most three times
+ * as large, which still fits into one RPC.
  */
 const MEMBERS_CHARS_MAX = 4 * 1024 * 1024;
 
-/** Members that an error names. */
+/** Maximum number of members listed in an error message. */
 const NAMED_MAX = 5;
 
-/** A group without what any node knows: its positions. Of a very large one, some members may be missing. */
+/** A group's state and members, without committed offsets. The member list of a very large group may be truncated. */
 export interface MembersReport extends Pick<GroupReport, "group" | "kind" | "state"> {
   readonly members: readonly MemberReport[];
 }
 
-/** One member. */
+/** A member in a {@link MembersReport}. */
 export interface MemberReport {
   readonly id: string;
   readonly client: string;
@@ -30,7 +30,7 @@ export interface MemberReport {
   readonly partitions: TopicPartitions;
 }
 
-/** Reports one group. */
+/** Converts a group description to a report. */
 export function membersReport(
   group: string,
   { kind, members, state }: DescribedGroup,
@@ -48,8 +48,8 @@ export function membersReport(
   };
 }
 
-/** Leaves out members for which one message has no room. `chars`: how long the rest is as JSON. */
-export function sentReport(report: MembersReport): { report: MembersReport; chars: number } {
+/** Drops the members that don't fit into one RPC. `chars` is the JSON length of the resulting report. */
+export function truncateReport(report: MembersReport): { report: MembersReport; chars: number } {
   let chars = JSON.stringify({ ...report, members: [] }).length;
   const members = report.members.filter((member) => {
     const length = JSON.stringify(member).length + 1;
@@ -60,11 +60,11 @@ export function sentReport(report: MembersReport): { report: MembersReport; char
   return { report: { ...report, members }, chars };
 }
 
-/** Says who is in a group, for an error. */
-export function membersText({ group, members }: MembersReport): string {
+/** Returns the error message for an operation that requires an empty group. It lists the active members. */
+export function notEmptyMessage({ group, members }: MembersReport): string {
   const named = members.slice(0, NAMED_MAX).map(({ client, host }) => `${client} at ${host}`);
   const more = members.length - named.length;
   if (more > 0) named.push(`${more} more`);
-  const count = members.length === 1 ? "a member" : `${members.length} members`;
-  return `${group} has ${count}, and only members move it: stop ${named.join(", ")} first`;
+  const count = members.length === 1 ? "1 member" : `${members.length} members`;
+  return `group ${group} is not empty (${count}): stop ${named.join(", ")} first`;
 }

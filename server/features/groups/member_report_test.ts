@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { MAX_BODY_BYTES } from "../../common/mod.ts";
-import { type MembersReport, sentReport } from "./member_report.ts";
+import { type MembersReport, truncateReport } from "./member_report.ts";
 
 function groupOf(count: number, client: string): MembersReport {
   const member = { client, host: "h", partitions: [] };
@@ -8,11 +8,11 @@ function groupOf(count: number, client: string): MembersReport {
   return { group: "g", kind: "classic", state: "stable", members };
 }
 
-Deno.test("sentReport() leaves out only members that no message could hold", () => {
+Deno.test("truncateReport() drops only the members that don't fit into an RPC", () => {
   const usual = groupOf(10_000, "a client of usual length");
-  assert.deepEqual(sentReport(usual).report, usual);
-  assert.equal(sentReport(usual).chars, JSON.stringify(usual).length + 1);
-  const { members } = sentReport(groupOf(10_000, "\u20ac".repeat(1000))).report;
+  assert.deepEqual(truncateReport(usual).report, usual);
+  assert.equal(truncateReport(usual).chars, JSON.stringify(usual).length + 1);
+  const { members } = truncateReport(groupOf(10_000, "\u20ac".repeat(1000))).report;
   assert.ok(members.length > 3900 && members.length < 10_000, `${members.length} members`);
   const bytes = new TextEncoder().encode(JSON.stringify(members)).length;
   assert.ok(bytes < MAX_BODY_BYTES * 3 / 4, `${bytes} bytes`);

@@ -1,8 +1,8 @@
 /**
- * Groups of consumers that share the partitions of topics. `classic_group.ts` is one group by Kafka's classic protocol,
- * `consumer_group.ts` one by that of KIP-848, `share_group.ts` one of workers of a queue, and `coordinator.ts` serves all groups at the node that leads the topic of
- * committed offsets. `group_calls.ts` asks it from any node. Uses cursors,
- * coordination, partitions, replication and metadata.
+ * Consumer groups. `classic_group.ts` implements Kafka's classic protocol, `consumer_group.ts` the consumer protocol
+ * (KIP-848), and `share_group.ts` the membership of share groups (KIP-932). `coordinator.ts` serves all groups on the
+ * leader of the offsets topic, and `group_calls.ts` calls it from any node. `offsets/` stores committed offsets, and
+ * `coordination/` elects the coordinator. Uses `metadata`, `partitions`, `quotas`, `records`, `replication` and `rpc`.
  *
  * @module
  */

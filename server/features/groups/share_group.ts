@@ -1,7 +1,7 @@
 /**
- * The members of a share group (KIP-932). They work on the queues of the group's name (`queues/`). Assignments only spread
- * them over the partitions: nobody owns one, and nobody waits for another member. So nothing is saved. After a change of the
- * coordinator, members join again.
+ * The membership of a share group (KIP-932). Its members consume the queues that have the group's name (`../queues/`).
+ * The assignment only spreads members over partitions. It isn't exclusive, and no member waits for another, so nothing
+ * is persisted. Members rejoin after a coordinator failover.
  *
  * @module
  */
@@ -20,39 +20,39 @@ import {
 } from "./group.ts";
 import { GroupError } from "./group_error.ts";
 
-/** A member joins with epoch 0, leaves with −1, and otherwise names the last one that it was told. */
+/** A ShareGroupHeartbeat request. The epoch is 0 to join, -1 to leave, and otherwise the last one received. */
 export interface ShareHeartbeat extends Pick<MemberInfo, "clientHost" | "clientId"> {
   readonly memberId: string;
   readonly epoch: number;
-  /** `null`: as before. */
+  /** `null` if unchanged. */
   readonly topics: readonly string[] | null;
-  /** It is removed after so long without a heartbeat, milliseconds. */
+  /** The session timeout, in milliseconds. */
   readonly sessionMs: number;
 }
 
-/** The partitions of one topic that a member takes messages from. */
+/** The partitions of one topic that are assigned to a member. */
 export interface SharedTopic extends Pick<SubscribedTopic, "id" | "name"> {
   readonly partitions: readonly number[];
 }
 
-/** What a member is told. */
+/** A ShareGroupHeartbeat response. */
 export interface ShareHeartbeatResult {
   readonly epoch: number;
-  /** `null`: as before. */
+  /** `null` if unchanged. */
   readonly assignment: readonly SharedTopic[] | null;
 }
 
 interface Member extends MemberInfo {
   topics: readonly string[];
   epoch: number;
-  /** It may name this one, too: the answer with the next one may be lost. */
+  /** The previous epoch is also accepted, because the response with the current one may have been lost. */
   previousEpoch: number;
-  /** What it was told: a text that differs if the assignment does. */
-  told: string | null;
+  /** A fingerprint of the last assignment that was sent to the member. */
+  fingerprint: string | null;
   deadlineMs: number;
 }
 
-/** See the top of this file. */
+/** Owns the members of one share group and computes their assignments. The coordinator calls it. */
 export class ShareGroup implements Group {
   readonly id: string;
   readonly kind = "share";
@@ -61,8 +61,8 @@ export class ShareGroup implements Group {
   generation = 0;
   readonly #parts: Pick<GroupParts<never>, "groupId" | "onResize"> & { topics: GroupTopics };
   readonly #members: GroupMembers<Member>;
-  /** By topic: the place of each member that subscribes to it. `null`: to be computed. */
-  #places: Map<string, Map<Member, number>> | null = null;
+  /** For each topic, the index of each member among its subscribers. `null` if it must be recomputed. */
+  #indexes: Map<string, Map<Member, number>> | null = null;
   #bytes = 0;
 
   constructor(parts: Pick<GroupParts<never>, "groupId" | "onResize"> & { topics: GroupTopics }) {
@@ -76,7 +76,7 @@ export class ShareGroup implements Group {
   }
 
   get topics(): ReadonlySet<string> {
-    return new Set(this.#allPlaces.keys());
+    return new Set(this.#memberIndexes.keys());
   }
 
   get memberCount(): number {
@@ -87,7 +87,7 @@ export class ShareGroup implements Group {
     return this.#members.size === 0;
   }
 
-  /** Without members there is nothing to remember. */
+  /** An empty share group has no state to retain. */
   get isNew(): boolean {
     return this.isUnused;
   }
@@ -99,40 +99,41 @@ export class ShareGroup implements Group {
     );
   }
 
-  /** @throws {GroupError} */
-  heartbeat(beat: ShareHeartbeat, nowMs: number): ShareHeartbeatResult {
-    const identity = { memberId: beat.memberId, instanceId: null };
-    if (beat.epoch < 0) {
+  /** Handles a heartbeat, which may also join or leave the group. @throws {GroupError} */
+  heartbeat(request: ShareHeartbeat, nowMs: number): ShareHeartbeatResult {
+    const identity = { memberId: request.memberId, instanceId: null };
+    if (request.epoch < 0) {
       this.leave(identity);
-      return { epoch: beat.epoch, assignment: null };
+      return { epoch: request.epoch, assignment: null };
     }
-    const member = beat.epoch === 0 ? this.#join(beat) : this.#members.mustFind(identity);
-    if (beat.epoch !== member.epoch && beat.epoch !== member.previousEpoch) {
+    const member = request.epoch === 0 ? this.#join(request) : this.#members.mustFind(identity);
+    if (request.epoch !== member.epoch && request.epoch !== member.previousEpoch) {
       throw new GroupError(
         "fencedEpoch",
-        `the member's epoch is ${member.epoch}, not ${beat.epoch}`,
+        `member ${member.id} has epoch ${member.epoch}, not ${request.epoch}: rejoin the group`,
       );
     }
-    if (beat.topics !== null) this.#subscribe(member, beat.topics);
-    member.deadlineMs = nowMs + beat.sessionMs;
-    const shares = this.#sharesOf(member);
-    const told = shares.map(({ topic, place, of }) =>
-      `${topic.id} ${topic.partitions} ${place} ${of}`
+    if (request.topics !== null) this.#subscribe(member, request.topics);
+    member.deadlineMs = nowMs + request.sessionMs;
+    const slices = this.#slicesOf(member);
+    const fingerprint = slices.map(({ topic, first, stride }) =>
+      `${topic.id} ${topic.partitions} ${first} ${stride}`
     ).join();
-    if (told !== member.told) {
-      Object.assign(member, { told, previousEpoch: beat.epoch, epoch: ++this.generation });
+    if (fingerprint !== member.fingerprint) {
+      Object.assign(member, { fingerprint, previousEpoch: request.epoch, epoch: ++this.generation });
     }
-    const isKnown = beat.epoch === member.epoch && beat.topics === null;
+    const isKnown = request.epoch === member.epoch && request.topics === null;
     return { epoch: member.epoch, assignment: isKnown ? null : this.#assignmentOf(member) };
   }
 
   #join({ clientHost, clientId, memberId: id, topics }: ShareHeartbeat): Member {
     if (id === "" || topics === null) {
-      throw new GroupError("invalidRequest", "a member joins with its id and its topics");
+      throw new GroupError("invalidRequest", "a member id and topics are required to join");
     }
     if (this.#members.has(id)) this.leave({ memberId: id, instanceId: null });
     if (this.#members.size >= MEMBERS_MAX) {
-      throw new GroupError("full", `${this.id} has ${MEMBERS_MAX} members, which is the limit`);
+      const text = `group ${this.id} has reached its limit of ${MEMBERS_MAX} members`;
+      throw new GroupError("full", text);
     }
     const member: Member = {
       id,
@@ -143,7 +144,7 @@ export class ShareGroup implements Group {
       topics,
       epoch: 0,
       previousEpoch: 0,
-      told: null,
+      fingerprint: null,
       deadlineMs: Infinity,
     };
     this.#resize(bytesOf(member));
@@ -159,39 +160,39 @@ export class ShareGroup implements Group {
 
   #resize(moreBytes: number): void {
     if (moreBytes > 0 && this.#bytes + moreBytes > GROUP_BYTES_MAX + MEMBERS_MAX * MEMBER_BYTES) {
-      throw new GroupError("full", `the members of ${this.id} subscribe to too many topics`);
+      throw new GroupError("full", `the members of group ${this.id} subscribe to too many topics`);
     }
     this.#parts.onResize(this.#bytes + moreBytes);
     this.#bytes += moreBytes;
-    this.#places = null;
+    this.#indexes = null;
   }
 
-  get #allPlaces(): Map<string, Map<Member, number>> {
-    if (this.#places !== null) return this.#places;
-    const all = this.#places = new Map<string, Map<Member, number>>();
+  get #memberIndexes(): Map<string, Map<Member, number>> {
+    if (this.#indexes !== null) return this.#indexes;
+    const all = this.#indexes = new Map<string, Map<Member, number>>();
     for (const member of this.#members.values()) {
       for (const topic of new Set(member.topics)) {
-        const places = all.get(topic) ?? new Map<Member, number>();
-        all.set(topic, places.set(member, places.size));
+        const indexes = all.get(topic) ?? new Map<Member, number>();
+        all.set(topic, indexes.set(member, indexes.size));
       }
     }
     return all;
   }
 
-  /** Of each topic the member has every `of`th partition, from `place` on. More members than partitions share them. */
-  #sharesOf(member: Member): { topic: SubscribedTopic; place: number; of: number }[] {
+  /** Assigns every `stride`-th partition, starting at `first`. If members outnumber partitions, they share them. */
+  #slicesOf(member: Member): { topic: SubscribedTopic; first: number; stride: number }[] {
     return [...new Set(member.topics)].flatMap((name) => {
-      const topic = this.#parts.topics.find(name), places = this.#allPlaces.get(name)!;
+      const topic = this.#parts.topics.find(name), indexes = this.#memberIndexes.get(name)!;
       if (topic === undefined) return [];
-      const of = Math.min(places.size, topic.partitions);
-      return [{ topic, place: places.get(member)! % of, of }];
+      const stride = Math.min(indexes.size, topic.partitions);
+      return [{ topic, first: indexes.get(member)! % stride, stride }];
     });
   }
 
   #assignmentOf(member: Member): SharedTopic[] {
-    return this.#sharesOf(member).map(({ of, place, topic: { id, name, partitions } }) => {
-      const length = Math.ceil((partitions - place) / of);
-      return { id, name, partitions: Array.from({ length }, (_, at) => place + at * of) };
+    return this.#slicesOf(member).map(({ first, stride, topic: { id, name, partitions } }) => {
+      const length = Math.ceil((partitions - first) / stride);
+      return { id, name, partitions: Array.from({ length }, (_, at) => first + at * stride) };
     });
   }
 
@@ -209,7 +210,7 @@ export class ShareGroup implements Group {
   }
 
   mustAllowCommit(): void {
-    throw new GroupError("unknownGroup", `${this.id} is a share group, which has no offsets`);
+    throw new GroupError("unknownGroup", `${this.id} is a share group: it has no committed offsets`);
   }
 
   mustOwn(): void {}

@@ -20,7 +20,7 @@ function setUp() {
   return { beat, group, shares };
 }
 
-Deno.test("ShareGroup gives each partition a member, and each member a partition", () => {
+Deno.test("ShareGroup assigns every partition to a member, and a partition to every member", () => {
   const { beat, shares } = setUp();
   const after = (member: string) => (beat(member, 0), shares());
   assert.deepEqual(after("a"), [[0, 1, 2]]);
@@ -29,7 +29,7 @@ Deno.test("ShareGroup gives each partition a member, and each member a partition
   assert.deepEqual(after("d"), [[0], [1], [2], [0]]);
 });
 
-Deno.test("ShareGroup repeats an assignment whose answer was lost, and fences older epochs", () => {
+Deno.test("ShareGroup resends an assignment after a lost response, and fences older epochs", () => {
   const { beat } = setUp();
   const { epoch: first } = beat("a", 0);
   assert.deepEqual(beat("a", first), { epoch: first, assignment: null });
@@ -42,7 +42,7 @@ Deno.test("ShareGroup repeats an assignment whose answer was lost, and fences ol
   assert.throws(() => beat("a", first), { problem: "fencedEpoch" });
 });
 
-Deno.test("ShareGroup removes a member that is silent", () => {
+Deno.test("ShareGroup removes a member whose session has expired", () => {
   const { beat, group, shares } = setUp();
   const { epoch } = beat("a", 0);
   beat("b", 0, 500);

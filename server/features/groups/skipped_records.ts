@@ -1,23 +1,23 @@
 /**
- * Counts the records that groups have skipped because they were trimmed. The committed offset shows such a gap only
- * until the next commit, which may come before the next scrape.
+ * Counts the records that groups have skipped because they were deleted first. The committed offset reveals such a gap
+ * only until the next commit, which may come before the next metrics scrape.
  *
  * @module
  */
 
-import type { Cursors, Move } from "./offsets/mod.ts";
+import type { CommittedOffsets, OffsetCommit } from "./offsets/mod.ts";
 import { logStartOffsetOf } from "../../metadata/mod.ts";
 import type { Routes } from "../../partitions/mod.ts";
 
-/** Maximum number of pairs of a group and a topic. The pair that has skipped nothing for longest is evicted. */
+/** Maximum number of (group, topic) pairs. The least recently updated pair is evicted. */
 const COUNTS_MAX = 1000;
 
-/** Owned by the group coordinator. The counts begin at the node's start. */
+/** Holds the counts since the node started. The group coordinator owns and updates it. */
 export class SkippedRecords {
-  readonly #parts: { readonly cursors: Cursors; readonly routes: Routes };
+  readonly #parts: { readonly committedOffsets: CommittedOffsets; readonly routes: Routes };
   readonly #counts: Map<string, number> = new Map();
 
-  constructor(parts: { readonly cursors: Cursors; readonly routes: Routes }) {
+  constructor(parts: { readonly committedOffsets: CommittedOffsets; readonly routes: Routes }) {
     this.#parts = parts;
   }
 
@@ -25,15 +25,15 @@ export class SkippedRecords {
     return this.#counts.get(`${topic} ${group}`) ?? 0;
   }
 
-  /** Call it before the moves are committed. Returns the function that counts them afterwards. */
-  prepare(moves: readonly Move[]): () => void {
-    const { cursors, routes } = this.#parts;
-    const gaps = moves.flatMap(({ cursor: group, offset, partition }) => {
+  /** Call this before the commits are written. Returns a function that updates the counts once they are durable. */
+  prepare(commits: readonly OffsetCommit[]): () => void {
+    const { committedOffsets, routes } = this.#parts;
+    const gaps = commits.flatMap(({ groupId: group, offset, partition }) => {
       const known = routes.partitionNow(partition.name);
       if (known === undefined || offset === null) return [];
       const startOffset = logStartOffsetOf(known);
-      const committed = cursors.table.placeOf(partition, group)?.offset ?? startOffset;
-      // A consumer that commits a trimmed offset has read the records before it.
+      const committed = committedOffsets.table.offsetOf(partition, group)?.offset ?? startOffset;
+      // A consumer that commits an offset below the log start offset has read the records before it.
       if (committed >= startOffset || offset < startOffset) return [];
       return { group, topic: known.topic.name, count: startOffset - committed };
     });

@@ -1,9 +1,9 @@
 /**
- * The cluster's topics, as groups subscribe to them: by name, or by a regular expression.
+ * Resolves group subscriptions to topics, by name or by regular expression.
  *
- * ⛔ A client's regular expression can't hold up the node. RE2 takes time in proportion to the text and the expression,
- * whose size has a bound. It matches each name once, and after some milliseconds it is others' turn. Only the names that
- * match are remembered for each expression: there may be 1,000 expressions and 100,000 topics.
+ * ⛔ A client's regular expression must not block the node. RE2 runs in time linear in the input and the expression,
+ * whose size is bounded. Each name is matched once, and matching yields to the event loop every few milliseconds. Only
+ * matching names are cached per expression, because there may be 1,000 expressions and 100,000 topics.
  *
  * @module
  */
@@ -28,64 +28,64 @@ import type { GroupTopics } from "./consumer_group.ts";
 import { GroupError } from "./group_error.ts";
 
 /**
- * Instructions of a compiled expression: about one for each character. The worst one of this size takes a tenth of a
- * second for its first name.
+ * Maximum number of instructions in a compiled expression, about one per character. The worst expression of this size
+ * takes 100 ms for its first match.
  */
 const PATTERN_SIZE_MAX = 500;
 /**
- * Bound for {@link workFor}. ⛔ RE2 only says how large an expression is after it was compiled, and `(…){1000}` takes
- * seconds.
+ * Maximum result of {@link workFor}. ⛔ RE2 reports the size of an expression only after compiling it, and compiling
+ * `(…){1000}` takes seconds.
  */
 const PATTERN_WORK_MAX = 5000;
-/** What a class such as `\pL` costs in characters: it has hundreds of ranges. */
+/** Cost of a Unicode class such as `\pL`, in characters. Such a class has hundreds of ranges. */
 const CLASS_CHARS = 100;
-/** Expressions in use on one node. Each is part of the share of the user that named it first. */
+/** Maximum number of expressions per node. Each counts toward the fair share of the user that first used it. */
 const PATTERNS_MAX = 1000;
-/** An expression without a member can be dropped after so long, milliseconds. */
+/** An expression can be evicted after it has been unused for this many milliseconds. */
 const UNUSED_MS = 10 * 60_000;
 
-/** Where the topics come from. */
+/** Provides the cluster's topics. */
 export interface TopicSource {
   readonly state: { readonly topics: ReadonlyMap<string, TopicInfo> };
-  /** Grows whenever topics or partitions are created or deleted. */
+  /** Increases whenever topics or partitions are created or deleted. */
   readonly topicsVersion: number;
 }
 
 interface Pattern {
   readonly regex: RE2JS;
   readonly owner: string;
-  /** `null`: they aren't known yet. */
+  /** The matching topic names, or `null` if the expression isn't resolved yet. */
   matching: readonly string[] | null;
-  /** Names up to this number were looked at. */
+  /** Topics up to this sequence number have been matched. */
   lastNumber: number;
   version: number;
   usedMs: number;
 }
 
-/** One per coordinator. */
+/** Owns the compiled subscription patterns and caches their matches. The coordinator and its groups call it. */
 export class TopicCatalog implements GroupTopics {
   readonly #source: TopicSource;
   readonly #idOf: (topic: TopicInfo) => string;
   readonly #clock: Clock;
   readonly #patterns: Map<string, Pattern> = new Map();
   readonly #shares = new Shares(PATTERNS_MAX);
-  /** The names of topics by their ids. */
+  /** Topic names by topic id. */
   #names: { version: number; names: ReadonlyMap<string, string> } = {
     version: -1,
     names: new Map(),
   };
-  /** Topics get numbers when they are first seen here. So they are in their order. */
+  /** The sequence number of each topic, assigned when it is first seen. The map iterates in that order. */
   readonly #numbers: Map<string, number> = new Map();
   #numberedVersion = -1;
   #lastNumber = 0;
-  /** How often the matches of an expression have changed. */
+  /** Number of times that the matches of any expression were updated. */
   #changes = 0;
   readonly metrics: Metrics = [
     {
       limit: "subscription_patterns",
       what: "regular expressions in subscriptions",
       advice:
-        "At the limit consumers can't subscribe by a new one. Name the topics, or let groups use the same expression",
+        "At the limit, consumers can't subscribe with a new pattern. Subscribe by topic name, or reuse a pattern",
       max: PATTERNS_MAX,
       use: () => {
         const sinceMs = this.#clock.nowMs() - UNUSED_MS;
@@ -118,12 +118,12 @@ export class TopicCatalog implements GroupTopics {
     return { id: this.#idOf(topic), name, partitions: topic.partitions.length };
   }
 
-  /** The id of a partition, as groups use it. */
+  /** Returns the id that groups use for a partition. */
   idOf({ index, topic }: PartitionInfo): PartitionId {
     return partitionId(this.#idOf(topic), index);
   }
 
-  /** The name of a partition; `null`: its topic was deleted. */
+  /** Returns the name of a partition, or `null` if its topic was deleted. */
   nameOf(partition: PartitionId): string | null {
     const { state, topicsVersion: version } = this.#source;
     if (this.#names.version !== version) {
@@ -137,16 +137,16 @@ export class TopicCatalog implements GroupTopics {
     return topic === undefined ? null : partitionName(topic, index);
   }
 
-  /** As of the last {@link prepare}; `null`: there was none. */
+  /** Returns the matches as of the last {@link prepare}, or `null` if the pattern was never prepared. */
   matching(pattern: string): readonly string[] | null {
     return this.#patterns.get(pattern)?.matching ?? null;
   }
 
   /**
-   * Brings the matches of these expressions up to date. Returns nothing if they are.
+   * Updates the matches of these expressions. Returns `undefined` if they are already current.
    *
-   * @param caller The user that asks. Default: nobody.
-   * @throws {GroupError} if one is wrong or too large, or the caller's share is full.
+   * @param caller The requesting user. Default: none.
+   * @throws {GroupError} if an expression is invalid or too large, or the caller's fair share is full.
    */
   prepare(patterns: Iterable<string>, caller: string = ""): Promise<void> | undefined {
     const outdated: Pattern[] = [];
@@ -164,9 +164,8 @@ export class TopicCatalog implements GroupTopics {
     if (shares.capacityFor(owner) < 1) {
       throw new GroupError(
         "full",
-        `${shares.total} of at most ${PATTERNS_MAX} regular expressions are in use, ${
-          shares.usedBy(owner)
-        } of them by this user: name the topics, or let groups use the same expression`,
+        `too many subscription patterns (${shares.usedBy(owner)} by this user, ${shares.total} ` +
+          `of ${PATTERNS_MAX} in total): subscribe by topic name, or reuse a pattern`,
       );
     }
     const pattern = {
@@ -197,15 +196,15 @@ export class TopicCatalog implements GroupTopics {
       this.#numberTopics();
       const { topicsVersion: version } = this.#source;
       const [first, last] = [pattern.lastNumber, this.#lastNumber];
-      // A topic that was deleted and created again has a new number.
+      // A re-created topic has a new sequence number.
       const isOld = (name: string) => (this.#numbers.get(name) ?? Infinity) <= first;
       const matching = (pattern.matching ?? []).filter(isOld);
       for (const [name, number] of this.#numbers) {
-        if (number > last) break; // it was added during a pause
+        if (number > last) break; // the topic was added while this loop yielded
         if (number > first && pattern.regex.testExact(name)) matching.push(name);
         if (turns.isTimeUp) await turns.next("request");
       }
-      if (version < pattern.version) continue; // another call was faster
+      if (version < pattern.version) continue; // a concurrent call stored newer matches
       Object.assign(pattern, { matching, version, lastNumber: last });
       this.#changes++;
     }
@@ -224,22 +223,22 @@ export class TopicCatalog implements GroupTopics {
   }
 }
 
-/** About how long it takes to compile the expression, in characters of a simple one. At least that, never much less. */
+/** Estimates the cost of compiling the expression, in literal characters. It never underestimates by much. */
 function workFor(text: string): number {
   let chars = text.length + CLASS_CHARS * text.split(/\\p/i).length - CLASS_CHARS;
   let copies = 1;
   for (const [, group, from, to] of text.matchAll(/(\))?\{(\d+)(?:,(\d*))?\}/g)) {
     const count = Math.max(Number(from), Number(to ?? 0));
-    // Groups may be in each other, and then their counts multiply.
+    // Groups may be nested, so multiply their repetition counts.
     if (group === undefined) chars += count;
     else copies *= Math.max(1, count);
   }
   return chars * copies;
 }
 
-/** Compiles a client's regular expression, unless that takes too long. @throws {GroupError} */
+/** Compiles a client's regular expression. @throws {GroupError} if it is invalid or too expensive to compile. */
 export function compilePattern(text: string): RE2JS {
-  const hint = "name the topics, or use a shorter expression";
+  const hint = "subscribe by topic name, or use a shorter expression";
   const tooLarge = new GroupError(
     "invalidPattern",
     `the regular expression is too large: ${hint}`,
@@ -250,7 +249,7 @@ export function compilePattern(text: string): RE2JS {
     regex = RE2JS.compile(text);
   } catch (error) {
     const reason = (error as Error).message;
-    throw new GroupError("invalidPattern", `not a regular expression of RE2: ${reason}`);
+    throw new GroupError("invalidPattern", `invalid RE2 regular expression: ${reason}`);
   }
   if (regex.programSize() > PATTERN_SIZE_MAX) throw tooLarge;
   return regex;

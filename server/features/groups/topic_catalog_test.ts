@@ -23,7 +23,7 @@ function scene(names: readonly string[]) {
   return { add, catalog, clock, remove };
 }
 
-Deno.test("TopicCatalog finds topics by whole names, and none of the cluster's own", async () => {
+Deno.test("TopicCatalog matches complete topic names, and excludes internal topics", async () => {
   const { add, catalog, clock } = scene(["$offsets", "orders", "orders-eu", "old-orders"]);
   await clock.settle(catalog.prepare(["orders.*", ".*"])!);
   assert.deepEqual(catalog.matching("orders.*"), ["orders", "orders-eu"]);
@@ -37,7 +37,7 @@ Deno.test("TopicCatalog finds topics by whole names, and none of the cluster's o
   assert.ok(catalog.version > version);
 });
 
-Deno.test("TopicCatalog looks at each name once, unless its topic was created again", async () => {
+Deno.test("TopicCatalog matches each name once, unless its topic was re-created", async () => {
   const { add, catalog, clock, remove } = scene(["a1", "a2", "b"]);
   const { testExact } = RE2JS.prototype;
   const tested: string[] = [];
@@ -61,7 +61,7 @@ Deno.test("TopicCatalog looks at each name once, unless its topic was created ag
   }
 });
 
-Deno.test("TopicCatalog refuses expressions that are wrong, or could take long", () => {
+Deno.test("TopicCatalog rejects invalid and expensive expressions", () => {
   const { catalog } = scene(["a"]);
   for (
     const pattern of ["(", "a(?=b)", "x".repeat(3000), "((.?){30}){100}", "((a{100}){100}){100}"]
@@ -72,7 +72,7 @@ Deno.test("TopicCatalog refuses expressions that are wrong, or could take long",
   }
 });
 
-Deno.test("TopicCatalog doesn't even compile an expression for which that takes long", () => {
+Deno.test("TopicCatalog rejects an expression that is slow to compile without compiling it", () => {
   const { catalog } = scene(["a"]);
   const { compile } = RE2JS;
   const compiled: string[] = [];
@@ -96,13 +96,13 @@ Deno.test("TopicCatalog doesn't even compile an expression for which that takes 
   }
 });
 
-Deno.test("TopicCatalog lets no user take all expressions, and forgets those that nobody uses", async () => {
+Deno.test("TopicCatalog limits each user to a fair share of expressions, and evicts unused ones", async () => {
   const { catalog, clock } = scene([]);
   let count = 0;
   const add = (user: string) => void catalog.prepare([`p${count++}`], user);
   assert.throws(() => {
     while (count < 2000) add("mallory");
-  }, /666 of at most 1000 .* 666 of them by this user/);
+  }, /666 by this user, 666 of 1000 in total/);
   add("alice");
   await clock.runFor(11 * 60_000);
   add("mallory");

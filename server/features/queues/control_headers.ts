@@ -1,53 +1,50 @@
 /**
- * The message headers that change what a queue does. Pure.
+ * Control headers: the message headers that affect how a queue delivers a message. This module is pure.
  *
  * | header | written by | effect |
  * | ------ | ---------- | ------ |
  * | `deliver-after` | producers | no queue delivers the message before that time |
  * | `__dlq.queue` | the server | only the named queue delivers the message |
  *
- * HTTP and the text protocol validate `deliver-after` when it is written. Kafka's batches are stored without
- * decompression, so the queue validates it when it reads the message. Both use the same parser.
+ * HTTP and the text protocol validate `deliver-after` on write. Kafka batches are stored without decompression, so the
+ * queue validates the header when it reads the message. Both paths use the same parser.
  *
  * @module
  */
 
 import { DELAY_MS_MAX } from "./queue_settings.ts";
 
-/** No queue delivers a message before the time in this header: milliseconds since 1970, or ISO 8601 with a zone. */
+/** Header with the earliest delivery time: milliseconds since the Unix epoch, or ISO 8601 with a UTC offset. */
 export const DELIVER_AFTER = "deliver-after";
 
-/** The first header of a redriven copy of a message. It names the only queue that delivers the copy. */
-export const ONLY_FOR = "__dlq.queue";
-
 /**
- * The producer epoch of the batches that queues write: dead letters and redriven copies. No client gets this epoch.
- * ⛔ O2: {@link ONLY_FOR} counts only in such a batch, because workers pass headers on to other topics.
+ * The first header of a redriven copy of a message. Its value is the only queue that delivers the copy.
+ * ⛔ O2: it is honored only in a batch with `SERVER_EPOCH`, because workers copy headers to other topics.
  */
-export const SERVER_EPOCH = 32_767;
+export const TARGET_QUEUE_HEADER = "__dlq.queue";
 
-/** Smaller numbers, except 0, are seconds or a duration by mistake. This is September 2001, in milliseconds. */
+/** Minimum nonzero timestamp (September 2001). A smaller number is probably in seconds, or a duration. */
 const EPOCH_MS_MIN = 1e12;
-/** Maximum length of a time, bytes. It may include a zone's name. */
+/** Maximum length of the header value, in bytes. It may include a time zone name. */
 const TIME_BYTES_MAX = 80;
 const NANOS_PER_MS = 1_000_000n;
 const DELIVER_AFTER_BYTES = new TextEncoder().encode(DELIVER_AFTER);
 const DECODER = new TextDecoder();
 
-/** Key, value, and then the name and the value of each header. */
+/** A message's key and value, followed by the name and value of each header. */
 type Fields = readonly (Uint8Array | null)[];
 
-/** Whether the first header says that the message is for another queue. */
+/** Whether the first header restricts the message to a different queue. */
 export function isForOtherQueue([, , name, value]: Fields, queue: string): boolean {
-  return name?.length === ONLY_FOR.length && DECODER.decode(name) === ONLY_FOR &&
+  return name?.length === TARGET_QUEUE_HEADER.length && DECODER.decode(name) === TARGET_QUEUE_HEADER &&
     !!value && DECODER.decode(value) !== queue;
 }
 
 /**
- * Returns the latest `deliver-after` of a message in milliseconds since 1970, or 0 if it has none. If one is invalid, it
- * returns the error message.
+ * Returns the latest `deliver-after` of a message in milliseconds since the Unix epoch, or 0 if it has none. Returns an
+ * error message if any value is invalid.
  *
- * @param dateMs The present date. A time more than a year after it is invalid.
+ * @param dateMs The current wall-clock time. A value more than a year later is invalid.
  */
 export function deliverAfterIn(fields: Fields, dateMs: number): number | string {
   let latestMs = 0;
@@ -62,7 +59,7 @@ export function deliverAfterIn(fields: Fields, dateMs: number): number | string 
   return latestMs;
 }
 
-/** Returns the error message for the first invalid header, or `null`. `dateMs`: see {@link deliverAfterIn}. */
+/** Returns the error message for the first invalid header, or `null`. For `dateMs`, see {@link deliverAfterIn}. */
 export function problemWithHeaders(
   headers: readonly { readonly name: string; readonly value: Uint8Array | null }[],
   dateMs: number,
@@ -79,20 +76,20 @@ function parseDeliverAfter(value: Uint8Array, dateMs: number): number | string {
   const isNumber = /^\d+(\.\d+)?$/.test(text);
   const ms = value.length > TIME_BYTES_MAX ? NaN : isNumber ? Math.ceil(Number(text)) : isoMs(text);
   const problem = Number.isNaN(ms)
-    ? "is not a time with a zone"
+    ? "is not a timestamp with a time zone"
     : isNumber && ms > 0 && ms < EPOCH_MS_MIN
     ? "looks like seconds or a duration"
     : ms > dateMs + DELAY_MS_MAX
-    ? "is more than a year ahead"
+    ? "is more than a year in the future"
     : null;
   if (problem === null) return ms;
   return `header ${DELIVER_AFTER}=${JSON.stringify(text)} ${problem}: ` +
-    `write milliseconds since 1970, or ISO 8601 as in 2027-01-31T08:00:00Z`;
+    `expected milliseconds since the Unix epoch, or ISO 8601 such as 2027-01-31T08:00:00Z`;
 }
 
-/** Parses RFC 9557, which extends RFC 3339. Rounds up. Returns `NaN` for an invalid time. */
+/** Parses an RFC 9557 timestamp, a superset of RFC 3339, and rounds it up to milliseconds. `NaN` if invalid. */
 function isoMs(text: string): number {
-  // Most mistakes end here, without the cost of an exception.
+  // Reject most invalid values without the cost of an exception.
   if (!/^\d{4}.*[T ].*[Z+-]/i.test(text)) return NaN;
   try {
     const { epochNanoseconds } = Temporal.Instant.from(text);

@@ -9,7 +9,7 @@ function parse(...texts: string[]): number | string {
   return deliverAfterIn([null, null, ...headers.map((t) => new TextEncoder().encode(t))], NOW_MS);
 }
 
-Deno.test("deliverAfterIn() reads the times that usual languages write, and rounds up", () => {
+Deno.test("deliverAfterIn() parses the timestamp formats of common languages, and rounds up", () => {
   const texts = [
     `${DUE_MS}`,
     `${DUE_MS - 1}.25`,
@@ -24,9 +24,9 @@ Deno.test("deliverAfterIn() reads the times that usual languages write, and roun
   assert.equal(parse("0"), 0);
 });
 
-Deno.test("deliverAfterIn() says why a time is invalid", () => {
+Deno.test("deliverAfterIn() returns the reason for an invalid timestamp", () => {
   const problems = {
-    "is not a time with a zone": [
+    "is not a timestamp with a time zone": [
       "",
       "soon",
       "-1",
@@ -36,7 +36,7 @@ Deno.test("deliverAfterIn() says why a time is invalid", () => {
       "1".repeat(81),
     ],
     "looks like seconds or a duration": [`${DUE_MS / 1000}`, "86400000"],
-    "is more than a year ahead": [`${DUE_MS * 1000}`, "2029-01-01T00:00:00Z"],
+    "is more than a year in the future": [`${DUE_MS * 1000}`, "2029-01-01T00:00:00Z"],
   };
   for (const [problem, texts] of Object.entries(problems)) {
     for (const text of texts) assert.match(`${parse(text)}`, new RegExp(`"${text}" ${problem}`));

@@ -1,5 +1,5 @@
 /**
- * Authorizes dead letters with the current rights of the users who have chosen their settings.
+ * Authorizes dead-lettering against the current ACLs of the users that configured it.
  *
  * @module
  */
@@ -13,18 +13,18 @@ import {
 } from "../../metadata/mod.ts";
 import { GROUP_SETTINGS, type QueueSettings } from "./queue_settings.ts";
 
-/** What {@link mustAuthorizeDeadLetters} needs. */
+/** Dependencies of {@link mustAuthorizeDeadLetters}. */
 export interface DeadLetterAuthorizationParts {
   readonly metadata: Pick<Metadata, "state">;
-  /** A user that doesn't exist has no rights. */
+  /** Returns a user's ACLs. An unknown user has none. */
   readonly grantedAclsOf: (
     user: string,
   ) => { may(what: Operation, on: "topic", name: string): boolean };
 }
 
 /**
- * ⛔ Whoever has chosen the letters' topic, or that they are copies, must be allowed to read the source. Each condition
- * requires a right, so revoking a right or removing a user never lets letters pass.
+ * ⛔ A user that set the dead-letter topic or enabled copying must be authorized to read the source topic. Every check
+ * requires an ACL, so revoking an ACL or removing a user can never authorize dead-lettering.
  *
  * @throws {RejectedError}
  */
@@ -37,16 +37,16 @@ export function mustAuthorizeDeadLetters(
   for (const { setting, user } of metadata.state.queues.settings.get(queue.name)?.choices ?? []) {
     const isTopic = setting === DEAD_LETTER_TOPIC_SETTING;
     if (user === null || !(isTopic || isCopied)) continue;
-    const rights = grantedAclsOf(user);
-    const refuse = (right: string): never => {
-      const choice = isTopic ? `topic ${topic}` : "copies of the messages";
+    const acls = grantedAclsOf(user);
+    const deny = (action: string): never => {
+      const choice = isTopic ? `dead-letter topic ${topic}` : "message copies in dead letters";
       throw new RejectedError(
-        `${user} has chosen ${choice} for them, and may not ${right}: ` +
-          `grant that right, or set ${setting} as a user who has it`,
+        `user ${user} configured ${choice}, but is not authorized to ${action}: ` +
+          `grant the ACL, or set ${setting} as an authorized user`,
       );
     };
-    if (!rights.may("read", "topic", queue.topic)) refuse(`read ${queue.topic}`);
+    if (!acls.may("read", "topic", queue.topic)) deny(`read ${queue.topic}`);
     const needsWrite = isTopic && topic !== defaultDeadLetterTopicOf(queue);
-    if (needsWrite && !rights.may("write", "topic", topic)) refuse(`write to ${topic}`);
+    if (needsWrite && !acls.may("write", "topic", topic)) deny(`write to ${topic}`);
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Reads messages for dead letters, and dead letters for a redrive, in steps. All steps of a node share one memory pool.
+ * Memory-bounded reads for dead-lettering and redrive. The work runs in steps, which share one memory pool per node.
  *
  * @module
  */
@@ -9,15 +9,15 @@ import { type Message, MessageReader } from "../../records/mod.ts";
 import type { Routes } from "../../partitions/mod.ts";
 import { readRecords } from "./queue_reads.ts";
 
-/** A step starts no read after it has read this many bytes. The same limit holds for decompression. */
+/** A step starts no further read once it has read or decompressed this many bytes. */
 const STEP_BYTES = 1024 * 1024;
 
-/** What a step reserves before it knows its size, in bytes. */
+/** Initial memory reservation of a step, in bytes. */
 const FIRST_RESERVATION_BYTES = 1024 * 1024;
-/** A message is in memory three times: as it was read, in its new batch, and in the append. */
+/** Number of in-memory copies of a message: in the read buffer, in its new batch, and in the append. */
 const COPIES = 3;
 
-/** Ends a step that has outgrown its reservation. */
+/** Aborts a step that has exceeded its memory reservation. */
 class StepTooLargeError extends Error {
   constructor(readonly neededBytes: number) {
     super(`the step needs ${neededBytes} bytes`);
@@ -25,28 +25,28 @@ class StepTooLargeError extends Error {
 }
 
 /**
- * Runs a step that reads messages and appends copies of them, within the node's memory for dead letters.
+ * Runs a step that reads messages and appends copies of them, with memory from the node's dead-letter pool.
  *
- * A few compressed bytes may be 16 MiB, so the size is known only after the read. ⛔ If the pool has no room then, the
- * step drops what it has read, waits for that much memory, and runs again. So `step` must change nothing before its last
+ * A tiny batch may decompress to 16 MiB, so the size is known only after the read. ⛔ If the pool can't cover it, the
+ * step drops its data, waits for enough memory, and restarts. So `step` must have no side effects before its last
  * read, and must not resolve while an append is in flight.
  */
 export async function withDeadLetterMemory<T>(
   routes: Routes,
-  { payer, step }: { payer: string; step: (reads: DeadLetterReads) => Promise<T> },
+  { quotaOwner, step }: { quotaOwner: string; step: (reads: DeadLetterReads) => Promise<T> },
 ): Promise<T> {
   const pool = routes.memory.pool("deadLetters");
   for (let bytes = FIRST_RESERVATION_BYTES;;) {
-    const reservation = await pool.reserve(bytes, { owner: payer });
+    const reservation = await pool.reserve(bytes, { owner: quotaOwner });
     const grow = (readBytes: number) => {
       const neededBytes = COPIES * readBytes;
       if (neededBytes <= reservation.bytes) return;
       if (pool.usedBytes > reservation.bytes || pool.waiting > 0) {
-        const more = pool.tryReserve(neededBytes - reservation.bytes, payer);
+        const more = pool.tryReserve(neededBytes - reservation.bytes, quotaOwner);
         if (more === null) throw new StepTooLargeError(neededBytes);
         reservation.resize(neededBytes);
         more.release();
-      } else reservation.resize(neededBytes); // Like an empty pool, it grants any size to a single step.
+      } else reservation.resize(neededBytes); // The pool's only user may exceed the pool's size.
     };
     try {
       return await step(new DeadLetterReads(routes, grow));
@@ -59,14 +59,14 @@ export async function withDeadLetterMemory<T>(
   }
 }
 
-/** The reads of one step. Their messages are views, so each buffer stays in memory until the step ends. */
+/** Performs the reads of one step. Messages are views, so every buffer stays in memory until the step ends. */
 export class DeadLetterReads {
   readonly #routes: Routes;
   readonly #onGrowth: (bytes: number) => void;
   #readBytes = 0;
   #decompressedBytes = 0;
 
-  /** @param onGrowth Gets the size of all buffers whenever one is added. It may throw, which ends the step. */
+  /** @param onGrowth Receives the total buffer size whenever a buffer is added. It may throw to abort the step. */
   constructor(routes: Routes, onGrowth: (bytes: number) => void) {
     this.#routes = routes;
     this.#onGrowth = onGrowth;
@@ -77,20 +77,20 @@ export class DeadLetterReads {
     return this.#decompressedBytes;
   }
 
-  /** Whether the step must start no further read. */
+  /** Whether the step has reached its size limit and must start no further read. */
   get isFull(): boolean {
     return Math.max(this.#readBytes, this.#decompressedBytes) >= STEP_BYTES;
   }
 
   /**
-   * Reads the messages at the first of these ascending offsets. Each batch is decompressed at most once, and only if it
-   * has one of them. `end`: the offsets before it are done; those without a message were deleted or are unreadable.
+   * Reads the messages for a prefix of `offsets`, which must be ascending. Only batches with a requested offset are
+   * decompressed, each at most once. An offset below `end` without a message was deleted or is unreadable.
    */
   async read(
     partition: string,
     offsets: readonly number[],
   ): Promise<{ messages: Message[]; end: number }> {
-    const { unpacking } = this.#routes;
+    const { decompression } = this.#routes;
     const offset = offsets[0]!, wantedEnd = offsets.at(-1)! + 1;
     const count = wantedEnd - offset;
     const { bytes, firstOffset } = await readRecords(this.#routes, partition, { offset, count });
@@ -103,8 +103,8 @@ export class DeadLetterReads {
       const record = { bytes: bytes.subarray(records.recordStart, records.end), firstOffset: end };
       end += records.offsets;
       if (offsets[next]! >= end) continue;
-      if (unpacking.isSpent) await unpacking.next();
-      const reader = new MessageReader(record, { offset: offsets[next]!, unpacking });
+      if (decompression.isSpent) await decompression.next();
+      const reader = new MessageReader(record, { offset: offsets[next]!, decompression });
       while (next < offsets.length && reader.next()) {
         while (offsets[next]! < reader.offset) next++;
         if (offsets[next] !== reader.offset) continue;

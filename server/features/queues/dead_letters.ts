@@ -1,6 +1,6 @@
 /**
- * Dead letters: written to their topic, and read again to send them back. They have the headers of KIP-1191, and all go
- * to the topic's first partition.
+ * Writes dead letters to the dead-letter topic, and reads them back for a redrive. Dead letters carry the headers of
+ * KIP-1191, and all go to the topic's first partition.
  *
  * @module
  */
@@ -15,7 +15,7 @@ import {
   UnavailableError,
   valueOf,
 } from "../../common/mod.ts";
-import { BatchWriter, type Message, RecordBatchError } from "../../records/mod.ts";
+import { BatchWriter, type Message, RecordBatchError, SERVER_EPOCH } from "../../records/mod.ts";
 import {
   defaultDeadLetterTopicOf,
   isBackedUp,
@@ -37,33 +37,33 @@ import {
 } from "./dead_letter_authorization.ts";
 import { GROUP_SETTINGS, type QueueSettings } from "./queue_settings.ts";
 import type { Run } from "./queue_types.ts";
-import { DELIVER_AFTER, ONLY_FOR, SERVER_EPOCH } from "./control_headers.ts";
+import { DELIVER_AFTER, TARGET_QUEUE_HEADER } from "./control_headers.ts";
 
 const HEADER = "__dlq.errors.";
-/** How much of such a header is read, bytes. */
+/** Maximum number of bytes that are decoded from a dead-letter header. */
 const HEADER_BYTES_MAX = 1024;
-/** Maximum number of letters that one read returns. */
+/** Maximum number of dead letters that one read returns. */
 const DEAD_LETTERS_MAX = 256;
-/** Maximum number of letters that one step writes. They are encoded in one turn of the event loop. */
+/** Maximum number of dead letters that one step writes. They are encoded in one event loop turn. */
 const STEP_DEAD_LETTERS_MAX = 512;
-/** Maximum number of reads of the source in one step. */
+/** Maximum number of reads from the source partition in one step. */
 const STEP_READS_MAX = 32;
-/** Dead messages with at most this many offsets between them are read together. */
+/** Messages at most this many offsets apart are fetched in one read. */
 const NEAR_OFFSETS = 256;
-/** Minimum retention that a dead-letter topic inherits, milliseconds. Somebody needs time to notice the failure. */
+/** Minimum retention that a dead-letter topic inherits, in milliseconds. Operators need time to notice a failure. */
 const RETENTION_MS_MIN = 14 * 86_400_000;
-/** The header `omitted` of a letter that may not have its message. */
+/** Value of the `omitted` header, for a dead letter that must not contain a copy of its message. */
 const OMITTED = "the source topic has remote.storage.enable=false, and this topic is backed up";
 const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder();
 
-/** What dead letters need. */
+/** Dependencies for writing and reading dead letters. */
 export interface DeadLetterParts extends DeadLetterAuthorizationParts {
   readonly routes: Routes;
   readonly clock: Clock;
   readonly crc32c: Crc32c;
   readonly storageQuotas: StorageQuotas;
-  /** Checks no rights. */
+  /** Returns a broker that skips authorization. */
   readonly broker: () => {
     describeTopic(topic: string): Promise<{ settings: SettingValues } | null>;
     createTopic(
@@ -76,109 +76,109 @@ export interface DeadLetterParts extends DeadLetterAuthorizationParts {
   };
 }
 
-/** A queue in one partition. */
+/** The queue and partition index that dead letters come from. */
 export interface DeadLetterSource {
   readonly queue: QueueInfo;
   readonly index: number;
-  /** The user whose quota the appended bytes count toward. */
-  readonly payer: string;
+  /** The user whose quota is charged for the appended bytes. */
+  readonly quotaOwner: string;
 }
 
-/** A letter, and the offset of its message. */
+/** The offset of a message, and the offset of its dead letter. */
 export interface LocatedDeadLetter {
   readonly offset: number;
   readonly deadLetterOffset: number;
 }
 
-/** A letter that was read. `copy`: key, value and headers of its message, if it has any of these. */
+/** A decoded dead letter. `copy` has the original key, value and headers, or is `null` if it has none of them. */
 export interface FoundDeadLetter extends LocatedDeadLetter {
-  /** The partition of its message. */
+  /** The partition of the original message. */
   readonly partition: number;
   readonly attempts: number;
   readonly reason: string;
-  /** When it was written, milliseconds since 1970. */
+  /** Timestamp of the dead letter, in milliseconds since the Unix epoch. */
   readonly timestampMs: number;
   readonly copy: Pick<Message, "headers" | "key" | "value"> | null;
 }
 
-/** A letter that is committed, with the run of its message. */
+/** A committed dead letter, with the run that contains its message. */
 export interface SentDeadLetter extends LocatedDeadLetter {
   readonly run: Run;
 }
 
-/** A message that gets a letter. `message`: `null` if it isn't copied, or was deleted. */
+/** A message to dead-letter. `message` is `null` if copying is disabled or the message was deleted. */
 interface DeadMessage {
   readonly run: Run;
   readonly offset: number;
   readonly message: Message | null;
 }
 
-/** A letter that is not appended yet. `isCopy`: its batch holds the dead message. */
+/** A dead letter that is ready to append. `isCopy` is true if the batch contains a copy of the message. */
 interface EncodedDeadLetter extends Omit<DeadMessage, "message"> {
   readonly batch: Uint8Array;
   readonly isCopy: boolean;
 }
 
 /**
- * Writes the letters for the first messages of the dying runs, which are in the order of their offsets. Resolves when
- * they are committed; with none, if the payer has exceeded its quota meanwhile.
+ * Writes dead letters for the first messages of the archiving `runs`, which are in offset order. Resolves when they are
+ * committed. The result is empty if the quota owner has exceeded its quota in the meantime.
  */
 export async function sendDeadLetters(
   parts: DeadLetterParts,
   source: DeadLetterSource & { settings: QueueSettings },
   runs: readonly Run[],
 ): Promise<{ topic: string; letters: SentDeadLetter[] }> {
-  const { index, payer, queue, settings } = source;
+  const { index, quotaOwner, queue, settings } = source;
   const topic = settings.valueOf(GROUP_SETTINGS.deadLetterTopic);
   mustAuthorizeDeadLetters(parts, source);
   const info = await parts.routes.mustFindPartition(partitionName(queue.topic, index));
   const target = await mustAcceptDeadLetters(parts, topic, { queue, source: info.topic });
   const wantsCopy = settings.valueOf(GROUP_SETTINGS.copiesMessage);
-  // ⛔ Otherwise any worker could put a message into the bucket by rejecting it.
+  // ⛔ Otherwise any worker could get a message from a topic that is excluded from backup uploaded, by rejecting it.
   const isOmitted = wantsCopy && !isBackedUp(info.topic) && isBackedUp(target);
   const isCopied = wantsCopy && !isOmitted;
   const appends = parts.broker().openAppends();
-  const { unpacking } = parts.routes;
+  const { decompression } = parts.routes;
   const encode = ({ message, offset, run }: DeadMessage): EncodedDeadLetter => {
-    const batch = deadLetterOf(parts, { index, payer, queue, run, offset, isOmitted }, message);
-    charge(parts, payer, batch);
+    const batch = deadLetterOf(parts, { index, quotaOwner, queue, run, offset, isOmitted }, message);
+    charge(parts, quotaOwner, batch);
     return { batch, isCopy: message !== null, offset, run };
   };
   const send = ({ batch, isCopy, offset, run }: EncodedDeadLetter): Promise<SentDeadLetter> => {
     return appends.append(topic, batch).then(
       (deadLetterOffset) => ({ run, offset, deadLetterOffset }),
-      // The topic would never take the copy. The letter still says where the message is.
+      // If the topic permanently rejects the copy, write the headers only. They still locate the message.
       (error) =>
-        isCopy && isNeverTaken(error)
+        isCopy && isPermanentRejection(error)
           ? send(encode({ run, offset, message: null }))
           : Promise.reject(error),
     );
   };
   const step = async (reads: DeadLetterReads) => {
-    if (copyDelayMs(parts, payer) > 0) return [];
+    if (copyDelayMs(parts, quotaOwner) > 0) return [];
     const first = firstMessagesOf(runs);
     const dead = isCopied ? await withMessages(reads, info, first) : first;
-    if (dead.length === 0) throw new UnavailableError(`${info.name} can't be read now`);
-    const afterRead = unpacking.maybeYieldAfterCopy(reads.decompressedBytes);
+    if (dead.length === 0) throw new UnavailableError(`${info.name} is temporarily unreadable`);
+    const afterRead = decompression.maybeYieldAfterCopy(reads.decompressedBytes);
     if (afterRead !== undefined) await afterRead;
-    // ⛔ In the turn of the charge. Otherwise the steps of all partitions would pass together.
-    if (copyDelayMs(parts, payer) > 0) return [];
+    // ⛔ Check the quota in the same turn as the charge. Otherwise the steps of all partitions would pass at once.
+    if (copyDelayMs(parts, quotaOwner) > 0) return [];
     const letters = dead.map(encode);
     const encodedBytes = letters.reduce((sum, { batch }) => sum + batch.length, 0);
-    const afterEncoding = unpacking.maybeYieldAfterCopy(encodedBytes);
+    const afterEncoding = decompression.maybeYieldAfterCopy(encodedBytes);
     if (afterEncoding !== undefined) await afterEncoding;
     return await allOf(letters.map(send));
   };
-  return { topic, letters: await withDeadLetterMemory(parts.routes, { payer, step }) };
+  return { topic, letters: await withDeadLetterMemory(parts.routes, { quotaOwner, step }) };
 }
 
-/** Returns how long the user's quota delays further letters and redriven messages, in milliseconds. */
-export function copyDelayMs({ storageQuotas }: DeadLetterParts, payer: string): number {
-  return storageQuotas.delayMs(payer, "copies");
+/** Returns how long the user's quota delays further dead letters and redriven copies, in milliseconds. */
+export function copyDelayMs({ storageQuotas }: DeadLetterParts, quotaOwner: string): number {
+  return storageQuotas.delayMs(quotaOwner, "copies");
 }
 
-function charge({ storageQuotas }: DeadLetterParts, payer: string, batch: Uint8Array): void {
-  storageQuotas.charge(payer, "copies", batch.length);
+function charge({ storageQuotas }: DeadLetterParts, quotaOwner: string, batch: Uint8Array): void {
+  storageQuotas.charge(quotaOwner, "copies", batch.length);
 }
 
 function firstMessagesOf(runs: readonly Run[]): DeadMessage[] {
@@ -191,13 +191,13 @@ function firstMessagesOf(runs: readonly Run[]): DeadMessage[] {
   return dead;
 }
 
-/** Returns the first of `dead` with their messages, as many as one step reads. */
+/** Reads the messages for as many leading elements of `dead` as fit into one step, and returns those elements. */
 async function withMessages(
   reads: DeadLetterReads,
   partition: PartitionInfo,
   dead: readonly DeadMessage[],
 ): Promise<DeadMessage[]> {
-  // A message that was deleted meanwhile gets a letter with the headers alone.
+  // A message that was deleted in the meantime gets a dead letter with headers only.
   const firstOffset = logStartOffsetOf(partition);
   const found = dead.filter(({ offset }) => offset < firstOffset);
   for (let left = STEP_READS_MAX; left > 0 && !reads.isFull && found.length < dead.length; left--) {
@@ -217,20 +217,20 @@ async function withMessages(
   return found;
 }
 
-/** Like `Promise.all()`, but waits for all after a failure, too: until then their bytes are in memory. */
+/** Like `Promise.all()`, but waits for all promises even after a failure, because they hold memory until then. */
 export async function allOf<T>(promises: readonly Promise<T>[]): Promise<T[]> {
   await Promise.allSettled(promises);
   return await Promise.all(promises);
 }
 
-/** Creates the topic if it isn't there. It is part of the share of whoever has created the queue. */
+/** Checks that the topic accepts dead letters. Creates it if necessary, charged to the queue's owner. */
 async function mustAcceptDeadLetters(
   { broker }: DeadLetterParts,
   topic: string,
   { queue, source }: { queue: QueueInfo; source: TopicInfo },
 ): Promise<{ settings: SettingValues }> {
   const { acceptsDeadLetters } = TOPIC_SETTINGS;
-  // A topic with another name may get the letters of other sources, which must be kept for longer.
+  // Only the default topic inherits retention. A custom one may also serve sources that need longer retention.
   const retentionMs = topic === defaultDeadLetterTopicOf(queue) ? retentionOf(source).ms : null;
   const settings = {
     [acceptsDeadLetters.name]: "true",
@@ -241,7 +241,7 @@ async function mustAcceptDeadLetters(
     await broker().createTopic(topic, { partitions: 1, settings }, { owner: queue.owner });
   if (valueOf(acceptsDeadLetters, found.settings)) return found;
   throw new RejectedError(
-    `topic ${topic} takes no dead letters: set ${acceptsDeadLetters.name}=true on it`,
+    `topic ${topic} does not accept dead letters: set ${acceptsDeadLetters.name}=true on it`,
   );
 }
 
@@ -265,39 +265,42 @@ function deadLetterOf(
     ...isOmitted && { omitted: OMITTED },
   }).map(([name, value]) => ({ name: HEADER + name, value: ENCODER.encode(`${value}`) }));
   const { headers = [], key = null, value = null } = copied ?? {};
-  // ⛔ With the date of the death: a message that was sent back may die again, and that letter is no repetition.
+  // ⛔ The id includes the time of the failure. A redriven message may fail again, and that must not be deduplicated.
   const id = `letter ${queue.id} ${index} ${offset} ${run.dateMs}`;
-  return batchOnce(parts, id, { key, value, headers: [...own, ...headers] });
+  return idempotentBatchOf(parts, id, { key, value, headers: [...own, ...headers] });
 }
 
-/** Appends the message of a letter to its partition again, for this queue only. Resolves when that is committed; with false, if the topic never takes it. */
-export async function appendAgain(
+/**
+ * Appends a dead letter's copy to the source partition, for this queue only. Resolves with true when it is committed,
+ * or with false if the topic permanently rejects it.
+ */
+export async function appendRedrivenCopy(
   parts: DeadLetterParts,
-  { index, payer, queue }: DeadLetterSource,
+  { index, quotaOwner, queue }: DeadLetterSource,
   { copy, deadLetterOffset, offset }: FoundDeadLetter,
 ): Promise<boolean> {
   const headers = [
-    { name: ONLY_FOR, value: ENCODER.encode(queue.name) },
-    ...copy!.headers.filter(({ name }) => name !== ONLY_FOR && name !== DELIVER_AFTER),
+    { name: TARGET_QUEUE_HEADER, value: ENCODER.encode(queue.name) },
+    ...copy!.headers.filter(({ name }) => name !== TARGET_QUEUE_HEADER && name !== DELIVER_AFTER),
   ];
   const id = `again ${queue.id} ${index} ${offset} ${deadLetterOffset}`;
-  const batch = batchOnce(parts, id, { ...copy!, headers });
-  charge(parts, payer, batch);
+  const batch = idempotentBatchOf(parts, id, { ...copy!, headers });
+  charge(parts, quotaOwner, batch);
   try {
     await parts.broker().openAppends().append(partitionName(queue.topic, index), batch);
     return true;
   } catch (error) {
-    if (isNeverTaken(error)) return false;
+    if (isPermanentRejection(error)) return false;
     throw error;
   }
 }
 
-function isNeverTaken(error: unknown): boolean {
+function isPermanentRejection(error: unknown): boolean {
   return errorCodeOf(error) === "tooLarge" || error instanceof RecordBatchError;
 }
 
-/** A batch with one message. The next leader makes the same producer of the id, so the topic recognizes its repetition. */
-function batchOnce(
+/** Encodes a one-message batch. The producer id is derived from `id`, so a retry by the next leader is deduplicated. */
+function idempotentBatchOf(
   { clock, crc32c }: DeadLetterParts,
   id: string,
   message: NonNullable<FoundDeadLetter["copy"]>,
@@ -310,9 +313,9 @@ function batchOnce(
 }
 
 /**
- * Reads some letters from an offset on, and returns those of the source. `end`: where to go on.
+ * Reads dead letters from `offset`, and returns those of the given queue. `end` is the offset for the next read.
  *
- * @param source `index`: `null` for all partitions.
+ * @param source `index` selects a source partition, or all if `null`.
  */
 export async function findDeadLetters(
   reads: DeadLetterReads,

@@ -1,13 +1,13 @@
 /**
- * A part of a list of delayed messages (`delay_lists.ts`), as a control record holds it. Numbers are written as in
- * `queue_record.ts`. For each entry, in the order of {@link compareKeys}:
+ * The encoding of one part of a delay list (`delay_lists.ts`). Each part is a control record. Numbers are varints, as
+ * in `queue_record.ts`. Entries are sorted by {@link compareKeys}, and each has these fields:
  *
- * | field | |
- * | ----- | - |
- * | date | when its messages are due: the distance from the entry before, for the first one from 0 |
- * | offset | of its first message |
- * | length | number of adjacent messages |
- * | attempts | that have ended |
+ * | field | meaning |
+ * | ----- | ------- |
+ * | due time | delta from the previous entry; absolute in the first entry |
+ * | offset | offset of the first message |
+ * | length | number of consecutive messages |
+ * | attempts | number of completed delivery attempts |
  *
  * @module
  */
@@ -18,17 +18,17 @@ import type { ListKey, Span } from "./queue_types.ts";
 
 const ENTRY_BYTES_MAX = 4 * VARINT_BYTES_MAX;
 
-/** Adjacent messages that are due at the same date. */
+/** Consecutive messages with the same due time. */
 export interface ListEntry extends ListKey, Span {
   readonly attempts: number;
 }
 
-/** By date, then by offset. */
+/** Orders by due time, then by offset. */
 export function compareKeys(a: ListKey, b: ListKey): number {
   return a.dateMs - b.dateMs || a.first - b.first;
 }
 
-/** Stands on one entry of a part, and allocates nothing for the next one. */
+/** An allocation-free cursor over the entries of a part. Its fields describe the current entry. */
 export class PartReader implements ListEntry {
   dateMs = 0;
   first = 0;
@@ -40,7 +40,7 @@ export class PartReader implements ListEntry {
     this.#reader = new ByteReader(part);
   }
 
-  /** Goes to the first message that isn't before the key. Returns false if the part has none. @throws {MalformedError} */
+  /** Advances to the first message at or after `key`. Returns false if there is none. @throws {MalformedError} */
   seek(key: ListKey): boolean {
     while (this.first === this.end || compareKeys(this, key) < 0) {
       if (this.dateMs === key.dateMs && this.first < key.first && key.first < this.end) {
@@ -50,7 +50,7 @@ export class PartReader implements ListEntry {
     return true;
   }
 
-  /** Goes to the next entry. Returns false if there is none. @throws {MalformedError} */
+  /** Advances to the next entry. Returns false if there is none. @throws {MalformedError} */
   next(): boolean {
     const reader = this.#reader;
     this.first = this.end;
@@ -63,11 +63,11 @@ export class PartReader implements ListEntry {
   }
 }
 
-/** Cuts entries into parts. */
+/** Encodes the entries of a delay list, and splits them into parts of bounded size. */
 export class PartsWriter {
-  /** Those that are full. */
+  /** The completed parts. */
   readonly parts: Uint8Array[] = [];
-  /** The first entry; `null`: there is none. */
+  /** The key of the first entry, or `null` if none was added. */
   head: ListKey | null = null;
   lastMs = 0;
   lowestOffset = Infinity;
@@ -78,7 +78,7 @@ export class PartsWriter {
     this.#partBytes = partBytes;
   }
 
-  /** Call it in the order of {@link compareKeys}. */
+  /** Adds an entry. Entries must be added in the order of {@link compareKeys}. */
   add({ attempts, dateMs, end, first }: ListEntry): void {
     if (this.#writer.lengthBytes + ENTRY_BYTES_MAX > this.#partBytes) this.endPart();
     const writer = this.#writer;
@@ -91,7 +91,7 @@ export class PartsWriter {
     this.lowestOffset = Math.min(this.lowestOffset, first);
   }
 
-  /** Call it after the last entry. */
+  /** Completes the current part. Call it after the last entry. */
   endPart(): void {
     if (this.#writer.lengthBytes === 0) return;
     this.parts.push(this.#writer.view.slice());

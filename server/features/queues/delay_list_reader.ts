@@ -1,5 +1,5 @@
 /**
- * The lists of a queue in a partition that this node leads: reads their parts when these are due, and merges them.
+ * I/O for delay lists on the partition leader: reads parts when their messages are due, and merges lists.
  *
  * @module
  */
@@ -15,59 +15,59 @@ import {
 import { isNotLeading } from "../../partitions/mod.ts";
 import { PartReader } from "./delay_list_part.ts";
 import type { PartitionQueues } from "./partition_queues.ts";
-import { LIST_BOUNDS, mergeLists, QueueLists } from "./delay_lists.ts";
+import { LIST_BOUNDS, mergeLists, DelayLists } from "./delay_lists.ts";
 import type { QueueState } from "./queue_state.ts";
 import type { CurrentTime, StoredList } from "./queue_types.ts";
 
-/** How long workers are told to ask again while a part is read or a list is written, milliseconds. */
+/** Maximum time that workers keep polling while a part is read or a list is written, in milliseconds. */
 const BUSY_MS_MAX = 200;
-/** After a failed read or merge. */
+/** Backoff after a failed read or merge. */
 const BACKOFF = new Backoff({ minMs: 10, maxMs: 1000 });
 
-/** A part that was read. `reader`: `null` if it is lost. */
-interface HeldPart {
+/** A cached part. `reader` is `null` if the part is lost. */
+interface CachedPart {
   readonly part: number;
   readonly reader: PartReader | null;
 }
 
-/** What the lists of a node share. */
-export class NodeLists {
+/** Owns the node's cache of delay list parts, and serializes merges. All queues on the node share it. */
+export class DelayListCache {
   readonly bounds: ListBounds;
-  readonly #held: BoundedMap<StoredList, HeldPart>;
+  readonly #held: BoundedMap<StoredList, CachedPart>;
   readonly #merging = new SerialTasks();
 
-  /** @param bytesMax Memory for the parts that messages are leaving, bytes. A merge takes up to 13 MB more. */
+  /** @param bytesMax Size of the part cache, in bytes. A merge uses up to 13 MB more. */
   constructor(bytesMax: number, bounds: ListBounds = LIST_BOUNDS) {
     this.#held = new BoundedMap(Math.floor(bytesMax / bounds.partBytes));
     this.bounds = bounds;
   }
 
-  /** The list's present part, if it is in memory. */
-  held(list: StoredList): HeldPart | undefined {
+  /** Returns the list's current part, if it is cached. */
+  held(list: StoredList): CachedPart | undefined {
     const held = this.#held.get(list);
     return held?.part === list.part ? held : undefined;
   }
 
-  /** Keeps a part. The one that was read longest ago makes room. */
-  hold(list: StoredList, held: HeldPart): void {
+  /** Caches a part. If the cache is full, evicts the part that was read first. */
+  hold(list: StoredList, held: CachedPart): void {
     this.#held.renew(list, held);
   }
 
-  /** Runs one merge after the other. */
-  inTurn(merge: () => Promise<void>): Promise<void> {
+  /** Runs a merge after all earlier ones have finished. */
+  runSerially(merge: () => Promise<void>): Promise<void> {
     return this.#merging.run(merge);
   }
 }
 
-/** One per `LeaderQueue`. */
+/** Manages the delay lists of one queue in one partition. Its `LeaderQueue` owns and calls it. */
 export class DelayListReader {
-  /** Why nothing leaves the lists. */
+  /** The error that currently prevents reading the lists, or `null`. */
   problem: string | null = null;
   readonly #partition: PartitionQueues;
-  /** For the background job. */
+  /** Identifies the queue in the status of the background job. */
   readonly #subject: string;
   readonly #state: QueueState;
-  readonly #lists: QueueLists;
+  readonly #lists: DelayLists;
   readonly #onChange: () => void;
   #isReading = false;
   #isMerging = false;
@@ -75,7 +75,7 @@ export class DelayListReader {
   #busyUntilMs = 0;
   #hasEnded = false;
 
-  /** @param own `onChange`: {@link tend} has more to do, or there is room for runs again. */
+  /** @param own `onChange` is called when {@link advance} has more work, or when the runs have capacity again. */
   constructor(
     partition: PartitionQueues,
     own: { queue: string; state: QueueState; onChange: () => void },
@@ -83,7 +83,7 @@ export class DelayListReader {
     this.#partition = partition;
     this.#subject = `${partition.name}, queue ${own.queue}`;
     this.#state = own.state;
-    this.#lists = new QueueLists(own.state, partition.parts.lists.bounds);
+    this.#lists = new DelayLists(own.state, partition.parts.lists.bounds);
     this.#onChange = own.onChange;
   }
 
@@ -91,13 +91,13 @@ export class DelayListReader {
     this.#hasEnded = true;
   }
 
-  /** Whether there may be work in a moment. */
+  /** Whether a read or write in progress may make messages available shortly. */
   isBusy({ nowMs }: CurrentTime): boolean {
-    const isAwaited = this.#isReading || (this.#isListWanted && this.#state.room === 0);
+    const isAwaited = this.#isReading || (this.#isListWanted && this.#state.capacity === 0);
     return isAwaited && nowMs < this.#busyUntilMs;
   }
 
-  /** Whether the next record makes room for runs. ⛔ Not on a full disk: control records may use its reserve. */
+  /** Whether the next state record should move delayed runs to a list. ⛔ Lists must not use a full disk's reserve. */
   wantsList(at: CurrentTime): boolean {
     return this.#lists.wantsList(at) && this.#partition.hasDiskSpace();
   }
@@ -106,7 +106,7 @@ export class DelayListReader {
     return this.#lists.counts(at);
   }
 
-  /** Call it before a record is encoded. */
+  /** Moves delayed runs to a new list if necessary. Call it before a state record is encoded. */
   beforeRecord(at: CurrentTime): void {
     this.#isListWanted = false;
     if (!this.wantsList(at)) return;
@@ -114,8 +114,8 @@ export class DelayListReader {
     this.#partition.parts.clock.soon(this.#onChange);
   }
 
-  /** Does what is due after a change of the runs, or of the time. Returns when to call it again at the latest, milliseconds. */
-  tend(at: CurrentTime): number {
+  /** Moves due messages into runs and starts merges. Returns the maximum time until the next call, in milliseconds. */
+  advance(at: CurrentTime): number {
     const lists = this.#lists, { stored } = this.#state;
     if (!this.#isListWanted && this.wantsList(at)) {
       this.#isListWanted = true;
@@ -124,12 +124,12 @@ export class DelayListReader {
     }
     if (stored.lists.length === 0) return Infinity;
     const { lists: before, lost } = stored;
-    // A list is younger than its messages. So they were trimmed, too.
+    // A list is written after its messages. If its segment was deleted, so were the messages.
     const { firstSegment } = this.#partition;
     for (const list of before) if (!list.unsaved && list.segment < firstSegment) lists.drop(list);
     const ms = this.#pull(at);
     if (stored.lost > lost) this.#partition.parts.onLost(stored.lost - lost);
-    // Otherwise the next leader would count a dropped list's messages as lost again.
+    // Persist a dropped list. Otherwise the next leader would count its messages as lost again.
     if (stored.lists !== before) this.#partition.changed();
     if (!this.#isMerging && lists.toMerge().length > 0) this.#mergeAll();
     return ms;
@@ -150,7 +150,7 @@ export class DelayListReader {
     return Infinity;
   }
 
-  /** Reads the list's present part, however long that takes. */
+  /** Reads the list's current part into the cache, retrying indefinitely. */
   async #readNext(list: StoredList, { nowMs }: CurrentTime): Promise<void> {
     const { clock, delayJob, lists, random } = this.#partition.parts;
     const { part } = list;
@@ -165,7 +165,7 @@ export class DelayListReader {
         break;
       } catch (error) {
         if (!isNotLeading(error)) {
-          this.problem ??= `delayed messages can't be read: ${wireMessage(error)}`;
+          this.problem ??= `failed to read delayed messages: ${wireMessage(error)}`;
         }
         await sleep(clock, BACKOFF.delayMs(++failures, random));
       }
@@ -189,7 +189,7 @@ export class DelayListReader {
     this.#isMerging = true;
     for (let failures = 0; !this.#hasEnded && this.#lists.toMerge().length > 0;) {
       const isDone = partition.hasDiskSpace() &&
-        await lists.inTurn(() => delayJob.track(this.#merge(() => this.#lists.toMerge()), subject))
+        await lists.runSerially(() => delayJob.track(this.#merge(() => this.#lists.toMerge()), subject))
           .then(
             () => true,
             () => false,
@@ -201,7 +201,7 @@ export class DelayListReader {
     this.#isMerging = false;
   }
 
-  /** Writes the lists of the segments up to this one again, into the open one. Resolves when that is committed. */
+  /** Rewrites the lists in segments up to `lastSegment` into the open segment. Resolves when that is committed. */
   async carry(lastSegment: number): Promise<void> {
     const partition = this.#partition;
     const oldest = () =>
@@ -209,16 +209,16 @@ export class DelayListReader {
         .slice(0, 1);
     while (oldest().length > 0) {
       if (!partition.hasDiskSpace()) {
-        throw new UnavailableError("the disks have no room for the delayed messages of a queue");
+        throw new UnavailableError("not enough disk space to rewrite a queue's delay lists");
       }
-      await partition.parts.lists.inTurn(() => this.#merge(oldest));
+      await partition.parts.lists.runSerially(() => this.#merge(oldest));
     }
   }
 
-  /** Replaces lists by one new list. `choose` returns them. */
+  /** Merges the lists that `choose` returns into one new list. */
   async #merge(choose: () => StoredList[]): Promise<void> {
     const partition = this.#partition, lists = this.#lists;
-    // So no append has two merged lists.
+    // Commit first, so that no append contains two merged lists.
     if (partition.hasUnsavedLists) await partition.commit();
     const sources = choose(), writer = lists.newWriter();
     const read = (list: StoredList, part: number) =>

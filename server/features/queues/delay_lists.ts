@@ -1,15 +1,17 @@
 /**
- * The lists of one queue in one partition: delayed messages that take no memory (spec/DECISIONS.md, 64). Pure.
+ * Delay lists keep the delayed messages of one queue and partition in the log instead of in memory
+ * (docs/internals/queues.md). This module is pure.
  *
- * A list is some adjacent control records, its parts (`delay_list_part.ts`). It is sorted by date, and never changes. The queue's
- * record says where its lists are. One mark says for all of them what has left them.
+ * A delay list is an immutable sequence of control records, called parts (`delay_list_part.ts`), sorted by due time.
+ * The queue's state record has the location of each list. One watermark, `mark`, covers all lists: entries below it
+ * have been moved back into runs.
  *
  * ```text
- *           too many are delayed            eight of a size
- * runs ───────────────────────────► list ───────────────────► list
+ *         too many delayed runs          8 lists of similar size
+ * runs ───────────────────────────► list ───────────────────► merged list
  *   ▲                                 │                         │
  *   └─────────────────────────────────┴─────────────────────────┘
- *                       due: the mark passes them
+ *                    due: the watermark advances
  * ```
  *
  * @module
@@ -20,21 +22,21 @@ import { compareKeys, type PartReader, PartsWriter } from "./delay_list_part.ts"
 import type { QueueState } from "./queue_state.ts";
 import type { CurrentTime, ListKey, StoredList } from "./queue_types.ts";
 
-/** Delayed messages in the lists of one queue and partition. At this bound they stay among the runs. */
+/** Maximum number of messages in the lists of one queue and partition. Further delayed messages stay in runs. */
 export const DELAYED_MAX = 16_000_000;
-/** The same for the number of these lists. */
+/** Maximum number of lists per queue and partition. */
 export const LISTS_MAX = 128;
-/** A longer list isn't merged. So a merge is one append: in several, it would never end where segments are short. */
+/** Maximum parts in a list to merge. A merge must be one append, or frequent rollovers could prevent it forever. */
 const MERGED_PARTS_MAX = 96;
 
-/** See `ListBounds`. */
+/** The default {@link ListBounds}. */
 export const LIST_BOUNDS: ListBounds = { runsDelayed: 256, partBytes: 16 * 1024, merged: 8 };
 
-/** The mark of a queue without lists. */
+/** The watermark of a queue without lists. */
 export const NO_MARK: ListKey = { dateMs: 0, first: 0 };
 
-/** See the top of this file. */
-export class QueueLists {
+/** Moves messages between the runs and the delay lists of a {@link QueueState}. `DelayListReader` calls it. */
+export class DelayLists {
   readonly #state: QueueState;
   readonly #bounds: ListBounds;
 
@@ -43,21 +45,21 @@ export class QueueLists {
     this.#bounds = bounds;
   }
 
-  /** Whether so many runs are delayed that they should become a list, and the bounds allow one. */
+  /** Whether enough messages are delayed to create a list, and the limits allow one. */
   wantsList(at: CurrentTime): boolean {
     const state = this.#state, { lists } = state.stored;
-    // If memory is short, even one delayed message would hold up the new ones.
+    // When memory is low, even one delayed message would block new messages.
     const runsDelayed = state.held >= state.heldMax ? 0 : this.#bounds.runsDelayed;
-    if (state.untaken <= runsDelayed || lists.length >= LISTS_MAX) return false;
-    const lapsed = state.overdueRuns(at).reduce((sum, { end, first }) => sum + end - first, 0);
-    const delayed = state.counts(at).delayed - lapsed;
+    if (state.unacquired <= runsDelayed || lists.length >= LISTS_MAX) return false;
+    const expiredLease = state.overdueRuns(at).reduce((sum, { end, first }) => sum + end - first, 0);
+    const delayed = state.counts(at).delayed - expiredLease;
     return delayed > runsDelayed && leftIn(lists) + delayed <= DELAYED_MAX;
   }
 
-  /** Makes a list of the delayed runs. ⛔ Both change at once, so each record has a message in exactly one place. */
+  /** Moves the delayed runs to a new list. ⛔ This is atomic, so a state record contains each message exactly once. */
   addList(at: CurrentTime): void {
     const { stored } = this.#state;
-    // ⛔ After the date has gone back, the mark may have passed theirs. They would never leave the list.
+    // ⛔ If the clock has gone backwards, a due time may be below the watermark. That message would never be delivered.
     const earliestMs = stored.mark.dateMs + 1;
     const entries = this.#state.removeDelayed(at)
       .map((run) => run.dateMs < earliestMs ? { ...run, dateMs: earliestMs } : run);
@@ -86,7 +88,7 @@ export class QueueLists {
     });
   }
 
-  /** The list that the next message may be in. ⛔ Nothing leaves another one first: the mark would pass that message. */
+  /** The list with the smallest head. ⛔ Pull from this list first, or the watermark would skip its message. */
   get next(): StoredList | undefined {
     let next: StoredList | undefined;
     for (const list of this.#state.stored.lists) {
@@ -95,20 +97,20 @@ export class QueueLists {
     return next;
   }
 
-  /** How many messages may leave lists now. None while some that have left are waiting: they come in the order of their dates. */
+  /** Number of messages to pull now. It is 0 while pulled messages are waiting, which keeps them in due-time order. */
   get wanted(): number {
     const state = this.#state, { mark, runs } = state.stored;
     const isAhead = runs.some(({ cause, dateMs }) =>
       cause === null && dateMs > 0 && dateMs <= mark.dateMs
     );
-    return isAhead ? 0 : Math.min(state.room, 2 * this.#bounds.runsDelayed);
+    return isAhead ? 0 : Math.min(state.capacity, 2 * this.#bounds.runsDelayed);
   }
 
   /**
-   * One step for the {@link next} list, whose head is due: up to `count` messages become runs, or the head goes on.
-   * Returns their number.
+   * Advances the {@link next} list, whose head is due, by one step. Either moves up to `count` messages into runs, or
+   * only updates the head. Returns the number of messages moved.
    *
-   * @param reader Of the list's present part; `null`: that is lost.
+   * @param reader A reader for the list's current part, or `null` if that part is lost.
    */
   pull(list: StoredList, reader: PartReader | null, count: number): number {
     const { stored } = this.#state;
@@ -129,7 +131,7 @@ export class QueueLists {
     return end - first;
   }
 
-  /** Forgets a list. What is left in it counts as lost. */
+  /** Removes a list. Its remaining messages are counted as lost. */
   drop(list: StoredList): void {
     const { stored } = this.#state;
     stored.lost += list.left;
@@ -137,7 +139,7 @@ export class QueueLists {
     if (stored.lists.length === 0) stored.mark = NO_MARK;
   }
 
-  /** Lists with about as much left, which should become one; none: there are too few. */
+  /** Returns lists of similar remaining size to merge, or an empty array if there are too few. */
   toMerge(): StoredList[] {
     const { lists } = this.#state.stored, { merged } = this.#bounds;
     if (lists.length < merged) return [];
@@ -148,8 +150,8 @@ export class QueueLists {
   }
 
   /**
-   * Replaces lists by the one that they were merged into. ⛔ Messages have left them meanwhile. The new list still has
-   * these, but the mark holds for it, too.
+   * Replaces `sources` with their merged list. ⛔ The merged list still contains messages that were pulled during the
+   * merge. The watermark applies to it too, so they are not delivered again.
    */
   replace(sources: readonly StoredList[], merged: PartsWriter): void {
     const { stored } = this.#state;
@@ -161,7 +163,7 @@ export class QueueLists {
     this.#add(merged, left);
   }
 
-  /** The messages in lists. Those of a list count as due when its last one is. */
+  /** Counts the messages in lists. A list's messages are counted as due only once its last one is due. */
   counts({ dateMs }: CurrentTime): { due: number; delayed: number } {
     const { lists } = this.#state.stored;
     const due = leftIn(lists.filter(({ lastMs }) => lastMs <= dateMs));
@@ -174,9 +176,9 @@ function leftIn(lists: readonly StoredList[]): number {
 }
 
 /**
- * Writes what is left in some lists into one, in their order.
+ * Merges the remaining entries of several lists into `writer`, in key order.
  *
- * @param options `read`: returns a reader of a part, or `null` if that is lost.
+ * @param options `read` returns a reader for a part, or `null` if the part is lost.
  */
 export async function mergeLists(
   sources: readonly StoredList[],

@@ -1,20 +1,20 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { NodeLists } from "./delay_list_reader.ts";
+import { DelayListCache } from "./delay_list_reader.ts";
 import { PartReader } from "./delay_list_part.ts";
-import { DELAYED_MAX, LISTS_MAX, mergeLists, QueueLists } from "./delay_lists.ts";
+import { DELAYED_MAX, LISTS_MAX, mergeLists, DelayLists } from "./delay_lists.ts";
 import { decodeQueues, encodeQueues } from "./queue_record.ts";
 import { QueueState } from "./queue_state.ts";
 import type { StoredList } from "./queue_types.ts";
 
 const BOUNDS = { runsDelayed: 2, partBytes: 48, merged: 2 };
 
-/** A queue with lists, and a map of all dates beside it. */
+/** A queue with delay lists, and a reference map of all due times. */
 class Both {
   state = QueueState.at(0);
-  lists = new QueueLists(this.state, BOUNDS);
+  lists = new DelayLists(this.state, BOUNDS);
   dateMs = 1000;
-  /** By offset: the messages that haven't come yet. */
+  /** The due times of the undelivered messages, by offset. */
   readonly dates = new Map<number, number>();
   readonly #log: Uint8Array[] = [];
   #endMerge: (() => void) | null = null;
@@ -34,7 +34,7 @@ class Both {
     return new PartReader(unsaved?.[part] ?? this.#log[position + part]!);
   }
 
-  /** Finishes what is due, with up to so many steps in lists. */
+  /** Acknowledges all due messages, with a bounded number of steps in the delay lists. */
   work(steps: number): void {
     for (let list; steps-- > 0 && (list = this.lists.next) && list.head.dateMs <= this.dateMs;) {
       this.lists.pull(list, this.#read(list, list.part), 2);
@@ -49,7 +49,7 @@ class Both {
     }
   }
 
-  /** Begins a merge, or ends it. */
+  /** Starts a merge, or completes the one in progress. */
   async merge(): Promise<void> {
     const end = this.#endMerge, { lists } = this;
     this.#endMerge = null;
@@ -64,12 +64,12 @@ class Both {
     for (const list of this.state.stored.lists) {
       if (list.unsaved !== null) list.position = this.#log.push(...list.unsaved) - list.parts;
     }
-    // As if no date had come yet: a run that is stored as due stays due when the date goes back.
+    // Decode as if nothing were due yet. A run that is stored as due stays due when the clock goes backwards.
     const at = { nowMs: 0, dateMs: 0 };
     this.state = new QueueState(
       decodeQueues(encodeQueues([[1, this.state.stored]], at), at).get(1)!,
     );
-    this.lists = new QueueLists(this.state, BOUNDS);
+    this.lists = new DelayLists(this.state, BOUNDS);
     this.#endMerge = null;
   }
 }
@@ -86,13 +86,13 @@ const STEP = fc.oneof(
   fc.nat(2).map((dice) => (both: Both) => dice === 0 ? both.changeLeader() : both.merge()),
 );
 
-Deno.test("QueueLists gives each message once and never early, with merges, other leaders and wrong dates", () =>
+Deno.test("DelayLists delivers each message once and never early, across merges, failovers and clock skew", () =>
   fc.assert(fc.asyncProperty(fc.array(STEP, { minLength: 80, maxLength: 160 }), async (steps) => {
     const both = new Both();
     for (const step of steps) {
       await step(both);
       const { delayed, due } = both.lists.counts(both.at);
-      assert.equal(due + delayed + both.state.untaken, both.dates.size);
+      assert.equal(due + delayed + both.state.unacquired, both.dates.size);
       assert.ok(both.state.start <= Math.min(...both.dates.keys()));
     }
     both.dateMs += 10_000;
@@ -104,20 +104,20 @@ Deno.test("QueueLists gives each message once and never early, with merges, othe
     ]);
   })));
 
-Deno.test("QueueLists makes no list beyond its bounds", () => {
+Deno.test("DelayLists creates no list beyond its limits", () => {
   const many = new Both();
   for (let count = 0; count <= LISTS_MAX; count++) many.delay(3, 1);
-  assert.deepEqual([many.state.stored.lists.length, many.state.untaken], [LISTS_MAX, 3]);
+  assert.deepEqual([many.state.stored.lists.length, many.state.unacquired], [LISTS_MAX, 3]);
   const long = new Both();
   long.delay(3, 1);
   long.state.stored.lists[0]!.left = DELAYED_MAX - 3;
   long.delay(3, 1);
   long.delay(3, 1);
-  assert.deepEqual([long.state.stored.lists.length, long.state.untaken], [2, 3]);
+  assert.deepEqual([long.state.stored.lists.length, long.state.unacquired], [2, 3]);
 });
 
-Deno.test("NodeLists keeps only so many parts in memory", () => {
-  const bytesMax = 1024 * 1024, node = new NodeLists(bytesMax);
+Deno.test("DelayListCache bounds the number of cached parts", () => {
+  const bytesMax = 1024 * 1024, node = new DelayListCache(bytesMax);
   const length = bytesMax / node.bounds.partBytes + 1;
   const lists = Array.from({ length }, () => ({ part: 0 }) as StoredList);
   for (const list of lists) node.hold(list, { part: 0, reader: null });

@@ -1,45 +1,45 @@
 /**
- * Limits the size of a delivery: the jobs that one `take` or one ShareFetch returns. Pure.
+ * Limits the size of a delivery, which is the set of messages in one take or ShareFetch response. This module is pure.
  *
- * A job that crashes its worker costs every job of its delivery an attempt. So deliveries shrink as attempts run out,
- * and ⛔ Q18: the last attempt is made alone. Kafka does the same since 4.2 (KAFKA-17541).
+ * A poison message that crashes its worker uses up an attempt of every message in the delivery. So deliveries shrink as
+ * attempts run out. ⛔ Q18: the last attempt is delivered alone. Kafka does the same since 4.2 (KAFKA-17541).
  *
  * @module
  */
 
 import type { QueuePolicy, Run, Span } from "./queue_types.ts";
 
-/** The limit of a delivery whose jobs set none. */
+/** The size limit of a delivery whose messages impose none. */
 export const DELIVERY_UNLIMITED = 1_000_000_000;
 
 /**
- * Number of orderly closes of share sessions that cost a job no attempt. Later ones count: a consumer also closes in
- * order when a job throws an exception, and that job must die.
+ * Number of graceful share session closes that don't count as a delivery attempt of a message. Later closes count,
+ * because a consumer also closes gracefully when processing throws, and such a message must be dead-lettered.
  */
 export const FREE_CLOSES_MAX = 6;
 
-/** Each failed attempt divides the limit by this: 512, 64, 8, 1 with five attempts. */
+/** Each failed attempt divides the limit by this factor. With five attempts, the retries have 512, 64, 8 and 1. */
 const SHRINK_FACTOR = 8;
-/** After this number of orderly closes a job is delivered alone. */
-const ALONE_AFTER_CLOSES = 4;
+/** After this many graceful closes, a message is delivered alone. */
+const ISOLATE_AFTER_CLOSES = 4;
 
-/** Maximum size of a delivery with a job of this run. A first delivery has no limit, also with `share.delivery.count.limit=1`. */
+/** Returns the size limit that a run imposes on its delivery. A first delivery is unlimited, even if it is the last. */
 export function deliveryMaxOf({ attempts, closes = 0 }: Run, { attemptsMax }: QueuePolicy): number {
   if (attempts === 0 && closes === 0) return DELIVERY_UNLIMITED;
   const steps = Math.min(
     attempts > 0 ? attemptsMax - attempts - 1 : Infinity,
-    closes > 0 ? ALONE_AFTER_CLOSES - closes : Infinity,
+    closes > 0 ? ISOLATE_AFTER_CLOSES - closes : Infinity,
   );
   return Math.min(SHRINK_FACTOR ** Math.max(steps, 0), DELIVERY_UNLIMITED);
 }
 
-/** A delivery that is being filled, from several reads, partitions and nodes. */
+/** A delivery under construction. It may be filled from several reads, partitions and nodes. */
 export interface Delivery {
-  /** Number of jobs that may still be added. */
+  /** Number of messages that may still be added. */
   count: number;
-  /** Number of jobs that it has. */
+  /** Number of messages added so far. */
   delivered: number;
-  /** Only its first batch may exceed this: clients drop a connection with a longer response. */
+  /** Remaining size in bytes. Only the first batch may exceed it, because clients disconnect on oversized responses. */
   bytesMax: number;
 }
 
@@ -54,14 +54,14 @@ export function addTo(
   delivery.bytesMax -= taken.sizeBytes;
 }
 
-/** Number of offsets in these spans. */
+/** Returns the total number of offsets in the spans. */
 export function countOf(spans: readonly Span[]): number {
   let count = 0;
   for (const { end, first } of spans) count += end - first;
   return count;
 }
 
-/** Whether a delivery takes more jobs. */
+/** Whether more messages can be added to the delivery. */
 export function hasCapacity({ bytesMax, count }: Delivery): boolean {
   return count > 0 && bytesMax > 0;
 }

@@ -1,9 +1,9 @@
 /**
- * How the latest leases of one queue in one partition have ended. `QueueState` answers late and repeated
- * acknowledgements from this. It is kept in the leader's memory only. Pure.
+ * The outcomes of recent leases in one queue and partition. `QueueState` uses them to validate late and duplicate
+ * acknowledgements. They exist only in the leader's memory. This module is pure.
  *
- * An accept in time is not recorded, so the common case costs nothing: a finished job without an entry was accepted,
- * unless it may be dead.
+ * A timely accept is not recorded, so the common case is free. A completed message without an entry was accepted,
+ * unless it may have been dead-lettered.
  *
  * @module
  */
@@ -11,42 +11,42 @@
 import type { Span } from "./queue_types.ts";
 import { type SpanAllowance, SPANS_MIN, UNLIMITED_SPANS } from "./span_memory.ts";
 
-/** Maximum number of spans of leases, and of dead jobs. The oldest is evicted, earlier if the node's memory is short. */
+/** Maximum entries in each of the two lists. The oldest entry is evicted at this limit, or earlier if memory is low. */
 const SPANS_MAX = 512;
 
-/** The holder's own action; or `lapse`: the lease expired or its session closed; or `revoke`: an operator ended it. */
+/** How a lease ended: by the holder's action, by expiry or session close (`lapse`), or by an operator (`revoke`). */
 export type LeaseEnding = "accept" | "release" | "return" | "reject" | "lapse" | "revoke";
 
-/** What is known of the jobs in one span, for one holder. It is valid until the next change. */
+/** One holder's lease history for a span of messages. It is valid until the next change. */
 export interface LeaseHistory {
-  /** How the holder's latest lease of this job has ended; `undefined`: accepted in time, or unknown. */
+  /** Returns how the holder's last lease on the message ended; `undefined` for a timely accept, or if unknown. */
   endingOf(offset: number): LeaseEnding | undefined;
   mayBeDead(offset: number): boolean;
 }
 
-/** The ended leases and dead jobs of one `QueueState`. */
+/** Records the ended leases and dead-lettered messages of a queue. Its `QueueState` owns and calls it. */
 export class EndedLeases {
-  /** The queue's leader sets it. */
+  /** The memory limit. `LeaderQueue` sets it. */
   allowance: SpanAllowance = UNLIMITED_SPANS;
-  /** The oldest first. */
+  /** Ended leases, oldest first. */
   readonly #spans: { first: number; end: number; holder: string; ending: LeaseEnding }[] = [];
   readonly #dead: Span[] = [];
-  /** Jobs before this offset may be dead without an entry in `#dead`. */
+  /** Messages before this offset may have been dead-lettered without an entry in `#dead`. */
   #unknownBefore: number;
-  /** No job from this offset on is dead, or has an entry. */
+  /** No message at or after this offset is dead-lettered or has an entry. */
   #knownBefore: number;
 
-  /** @param unknownBefore Jobs before this offset may have died under an earlier leader. */
+  /** @param unknownBefore An earlier leader may have dead-lettered messages before this offset. */
   constructor(unknownBefore: number) {
     this.#unknownBefore = this.#knownBefore = unknownBefore;
   }
 
-  /** Records an accept in time, if the job may have an older entry that would contradict it. */
+  /** Records a timely accept, but only if an older entry for the message could contradict it. */
   accepted(span: Span, holder: string): void {
     if (span.first < this.#knownBefore) this.add(span, { holder, ending: "accept" });
   }
 
-  died({ end, first }: Span): void {
+  recordDeadLetter({ end, first }: Span): void {
     this.#knownBefore = Math.max(this.#knownBefore, end);
     const evicted = this.#push(this.#dead, { first, end });
     this.#unknownBefore = Math.max(this.#unknownBefore, evicted?.end ?? 0);
@@ -59,7 +59,7 @@ export class EndedLeases {
     else this.#push(this.#spans, { first, end, holder, ending });
   }
 
-  /** Appends an entry. Returns the one that it has evicted. */
+  /** Appends an entry. Returns the evicted entry, if any. */
   #push<T>(list: T[], entry: T): T | undefined {
     const isFull = list.length >= SPANS_MAX || (list.length >= SPANS_MIN && this.#count() === 0);
     const evicted = isFull ? list.shift() : undefined;
@@ -68,12 +68,12 @@ export class EndedLeases {
     return evicted;
   }
 
-  /** Reports the entries to the allowance. Returns how many more fit. */
+  /** Reports the number of entries to the allowance. Returns how many more fit. */
   #count(): number {
     return this.allowance.hold(this.#spans.length + this.#dead.length);
   }
 
-  /** Reads the entries once for a whole span, so that a lookup for each offset takes constant time. */
+  /** Indexes the entries for a span in one pass, so that each lookup takes constant time. */
   historyOf({ end, first }: Span, holder: string): LeaseHistory {
     const endings = new Array<LeaseEnding | undefined>(end - first);
     const dead = new Array<boolean>(end - first);
@@ -89,7 +89,7 @@ export class EndedLeases {
     };
   }
 
-  /** Forgets the leases. Dead letters remain, and can still be redriven. */
+  /** Clears the lease history. Dead-lettered messages stay recorded, because they can still be redriven. */
   clear(): void {
     this.#spans.length = 0;
     this.#count();

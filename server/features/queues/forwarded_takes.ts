@@ -1,9 +1,9 @@
 /**
- * Takes at another node, and their cancellation.
+ * Forwards take requests to other nodes, and cancels them when the response is lost.
  *
- * A leader may serve a take whose reply reaches nobody: the connection breaks, or the asking node has stopped waiting. ⛔ Q19:
- * these jobs keep their attempts. So each forwarded take has an id, which its leases carry. The asking node cancels that id,
- * and the leader returns the jobs. If a cancellation is lost, too, they come back when their leases end.
+ * A response is lost if the connection breaks or the requesting node stops waiting. ⛔ Q19: that must not count as a
+ * delivery attempt. So each forwarded request has an id, which is stored in its leases. The requesting node cancels the
+ * id, and the leader releases the messages. If the cancellation is lost too, they are redelivered on lease expiry.
  *
  * @module
  */
@@ -25,18 +25,18 @@ import { partitionName } from "../../metadata/mod.ts";
 import type { Routes } from "../../partitions/mod.ts";
 import { binary, defineService, type Endpoints, rpc, serve } from "../../rpc/mod.ts";
 import type { LeaderQueues } from "./leader_queues.ts";
-import type { AcquiredMessages, LocallyAcquired, TakeHere } from "./queue_messages.ts";
+import type { AcquiredMessages, LocallyAcquired, LocalTakeRequest } from "./queue_messages.ts";
 import type { AcquiredSpan } from "./queue_state.ts";
 
-/** Maximum number of takes of one node that a leader remembers, and of cancellations that wait for one leader. */
+/** Maximum number of served requests that a leader tracks per node, and of queued cancellations per leader. */
 const TAKES_MAX = 1024;
-/** A cancellation is repeated at this interval, milliseconds, up to this number of times. */
+/** Retry interval of a cancellation, in milliseconds. */
 const RETRY_MS = 500;
 const RETRIES_MAX = 120;
 
 const TAKE_RPC = defineService("takes", {
-  /** Takes messages, and doesn't wait. */
-  take: rpc<TakeHere, LocallyAcquired>({
+  /** Acquires available messages without waiting. */
+  take: rpc<LocalTakeRequest, LocallyAcquired>({
     response: binary(struct<LocallyAcquired>({
       taken: list(struct<Omit<AcquiredMessages, "lent">>({
         partition: u32,
@@ -49,39 +49,39 @@ const TAKE_RPC = defineService("takes", {
         spans: list(struct<AcquiredSpan>({ first: u64, end: u64, attempt: u32 })),
       })),
       version: u64,
-      isCut: bool,
+      isPartial: bool,
       isDeferred: bool,
       problem: orNull(string),
     })),
   }),
-  /** Cancels the takes with these ids. */
+  /** Cancels the take requests with these ids. */
   cancel: rpc<readonly string[], void>({ isIdempotent: true }),
 });
 
-/** A take that this node has served. */
-interface ServedTake extends Pick<TakeHere, "id" | "payer"> {
-  /** The indexes of the partitions that have given it jobs. */
+/** A take request that this node has served. */
+interface ServedTake extends Pick<LocalTakeRequest, "id" | "quotaOwner"> {
+  /** The indexes of the partitions in which it acquired messages. */
   readonly partitions: Promise<number[]>;
 }
 
-/** What {@link ForwardedTakes} needs. */
+/** Dependencies of {@link ForwardedTakes}. */
 export interface ForwardedTakesParts {
   readonly clock: Clock;
   readonly routes: Pick<Routes, "nodeId" | "peers">;
   readonly led: LeaderQueues;
-  /** `undefined`: the queue is deleted. */
+  /** Returns the queue's topic, or `undefined` if the queue was deleted. */
   readonly topicOf: (queueId: number) => string | undefined;
 }
 
-/** Owns the ids of the takes that a node has forwarded or served. `Queues` and other nodes call it. */
+/** Tracks the take requests that this node has forwarded or served. `Queues` and other nodes call it. */
 export class ForwardedTakes {
   readonly #parts: ForwardedTakesParts;
-  /** Makes the ids differ from those of other nodes, and of this node before a restart. */
+  /** Makes the ids unique across nodes and restarts. */
   readonly #idPrefix: string;
   #count = 0;
   /** The ids to cancel, by leader. */
   readonly #cancelled: Map<number, string[]> = new Map();
-  /** By asking node and id, the oldest first. */
+  /** Served requests by requesting node and id, oldest first. */
   readonly #served: Map<number, Map<string, ServedTake>> = new Map();
 
   constructor(parts: ForwardedTakesParts) {
@@ -97,22 +97,22 @@ export class ForwardedTakes {
   });
 
   /**
-   * Takes jobs at the node. Returns `null` if it has not replied within `waitMs`.
+   * Acquires messages on another node. Returns `null` if it doesn't respond within `waitMs`.
    *
-   * @throws if the call fails. Then, and with `null`, the take is cancelled.
+   * @throws if the RPC fails. After a failure or a timeout, the request is cancelled.
    */
   async take(
     node: number,
-    { waitMs, wanted }: { wanted: TakeHere; waitMs: number | null },
+    { waitMs, wanted }: { wanted: LocalTakeRequest; waitMs: number | null },
   ): Promise<LocallyAcquired | null> {
     const { clock, routes } = this.#parts, takeId = `${this.#idPrefix}${this.#count++}`;
-    let reply: LocallyAcquired | null = null;
+    let response: LocallyAcquired | null = null;
     try {
-      const asking = TAKE_RPC.take.call(routes.peers, node, { ...wanted, takeId });
-      if (waitMs === null || await withLimit(clock, waitMs, asking)) reply = await asking;
-      return reply;
+      const call = TAKE_RPC.take.call(routes.peers, node, { ...wanted, takeId });
+      if (waitMs === null || await withLimit(clock, waitMs, call)) response = await call;
+      return response;
     } finally {
-      if (reply === null) this.#cancel(node, takeId);
+      if (response === null) this.#cancel(node, takeId);
     }
   }
 
@@ -122,7 +122,7 @@ export class ForwardedTakes {
     else if (waiting.length < TAKES_MAX) waiting.push(takeId);
   }
 
-  /** Never rejects. */
+  /** Sends the queued cancellations to a node, with retries. Never rejects. */
   async #sendCancellations(node: number, waiting: string[]): Promise<void> {
     const { clock, led, routes } = this.#parts;
     this.#cancelled.set(node, waiting);
@@ -140,26 +140,26 @@ export class ForwardedTakes {
     this.#cancelled.delete(node);
   }
 
-  /** ⛔ It registers the take before it returns: the cancellation may be the next message. */
-  #serve(request: TakeHere, from: number): Promise<LocallyAcquired> {
-    const { id, payer, takeId = "" } = request, taking = this.#parts.led.take(request);
+  /** ⛔ Registers the request synchronously, because its cancellation may be the next RPC. */
+  #serve(request: LocalTakeRequest, from: number): Promise<LocallyAcquired> {
+    const { id, quotaOwner, takeId = "" } = request, taking = this.#parts.led.take(request);
     const served = this.#served.get(from) ?? new BoundedMap<string, ServedTake>(TAKES_MAX);
     const partitions = taking.then(({ taken }) => {
       if (taken.length === 0) served.delete(takeId);
       return [...new Set(taken.map(({ partition }) => partition))];
     }, () => []);
-    this.#served.set(from, served.set(takeId, { id, payer, partitions }));
+    this.#served.set(from, served.set(takeId, { id, quotaOwner, partitions }));
     return taking;
   }
 
   async #releaseUndelivered(takeId: string, from: number): Promise<void> {
     const { led, topicOf } = this.#parts, served = this.#served.get(from)?.get(takeId);
     if (served === undefined) return;
-    const { id, partitions, payer } = served, indexes = await partitions, topic = topicOf(id);
+    const { id, partitions, quotaOwner } = served, indexes = await partitions, topic = topicOf(id);
     if (topic === undefined) return;
     await Promise.all(indexes.map((index) => {
       const partition = partitionName(topic, index);
-      return led.change({ id, partition, payer }, (queue) => queue.cancelTake(takeId));
+      return led.change({ id, partition, quotaOwner }, (queue) => queue.cancelTake(takeId));
     }));
   }
 }

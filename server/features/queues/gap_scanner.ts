@@ -1,10 +1,10 @@
 /**
- * Finds the gaps ahead of a queue, so that `waiting` and `lost` count jobs and not offsets. A gap is a span of offsets
- * without a job: transaction markers, aborted messages, messages that compaction has removed, and messages that were
+ * Finds the gaps ahead of a queue, so that `waiting` and `lost` count messages instead of offsets. A gap is a range of
+ * offsets with nothing to deliver: transaction markers, aborted messages, messages removed by compaction, and messages
  * redriven for another queue.
  *
- * Only the log knows them, so the scanner reads ahead: for a report, and when a queue with new offsets stands still,
- * since retention may delete those. Offsets beyond the scanned window count as jobs. So a count is never too low.
+ * Gaps can only be found in the log, so the scanner reads ahead. It runs for a report, and when a queue with a backlog
+ * is idle, because retention may delete that backlog. Unscanned offsets count as messages, so counts are never too low.
  *
  * @module
  */
@@ -19,23 +19,23 @@ import type { QueueState } from "./queue_state.ts";
 import type { Span } from "./queue_types.ts";
 import { type SpanAllowance, SPANS_MIN } from "./span_memory.ts";
 
-/** The window ends after this size of jobs, in bytes, or after this number of gaps; fewer if memory is short. */
+/** The scan window ends at this many message bytes or this many gaps, or earlier if memory is low. */
 const WINDOW_BYTES_MAX = 8 * READ_BYTES_MAX;
 const GAPS_MAX = 8192;
-/** Read rate of all scanners of a node, in bytes per millisecond, and their burst, in bytes. */
+/** Combined read rate of a node's scanners, in bytes per millisecond, and their burst size, in bytes. */
 const BYTES_PER_MS = 4096;
 const BURST_BYTES = 4 * WINDOW_BYTES_MAX;
 /** Minimum charge for a read, in bytes. */
 const READ_COST_BYTES_MIN = 8192;
-/** A report may read this number of offsets beyond the rate: they decide whether the queue is empty. */
+/** A report may read this many trailing offsets despite the rate limit, to determine whether the queue is empty. */
 const TAIL_OFFSETS_MAX = 64;
-/** A read that takes longer no longer holds up the next one, in milliseconds. */
+/** Maximum time that a slow read blocks the next one, in milliseconds. */
 const READ_WAIT_MS_MAX = 200;
-/** Time for which a queue must stand still before a scan, and the wait after an incomplete one, in milliseconds. */
+/** Idle time before a background scan, and backoff after an incomplete scan, in milliseconds. */
 const IDLE_MS = 500;
 const RETRY_MS = 5000;
 
-/** Limits the reads of a node's scanners: one at a time, at a bounded rate. */
+/** Serializes and rate-limits the reads of all scanners on a node. */
 export class ScanLimiter {
   readonly #clock: Clock;
   #last: Promise<unknown> = Promise.resolve();
@@ -47,8 +47,8 @@ export class ScanLimiter {
   }
 
   /**
-   * Runs `read`, which returns its size in bytes. Returns false, and doesn't run it, unless more than `reserveBytes`
-   * of the burst are left.
+   * Runs `read`, which returns its size in bytes. Skips it and returns false unless more than `reserveBytes` of the
+   * burst remain.
    */
   run(read: () => Promise<number>, reserveBytes: number): Promise<boolean> {
     const before = this.#last;
@@ -67,16 +67,16 @@ export class ScanLimiter {
   }
 }
 
-/** The queue that a {@link GapScanner} works for. */
+/** The queue that a {@link GapScanner} scans. */
 export interface ScannedQueue {
   readonly name: string;
   readonly state: QueueState;
   readonly settings: () => QueueSettings;
-  /** Bounds the memory of its gaps. */
+  /** Limits the memory for the queue's gaps. */
   readonly allowance: SpanAllowance;
 }
 
-/** Owns the known gaps of one `LeaderQueue`, which asks it for counts. */
+/** Owns the known gaps of one queue and partition. `LeaderQueue` calls it for message counts. */
 export class GapScanner {
   readonly #partition: PartitionQueues;
   readonly #queue: ScannedQueue;
@@ -84,7 +84,7 @@ export class GapScanner {
   #gaps: Span[] = [];
   #first = 0;
   #reads: { end: number; sizeBytes: number }[] = [];
-  /** What the gaps depend on. If one of these changes, the scan begins again. */
+  /** The inputs that the gaps depend on. The scan restarts if one of them changes. */
   #basis: { compaction?: object | undefined; isUncommitted?: boolean } = {};
   #scanning: Promise<boolean> | null = null;
   #timer: Timer | null = null;
@@ -100,8 +100,8 @@ export class GapScanner {
     this.#timer?.cancel();
   }
 
-  /** Number of jobs in a span that the queue has not looked at. Beyond the scanned window it is an upper bound. */
-  jobsIn({ end, first }: Span): number {
+  /** Counts the messages in a span that the queue hasn't read yet. Beyond the scan window, this is an upper bound. */
+  messagesIn({ end, first }: Span): number {
     let count = Math.max(0, end - first);
     if (count === 0) return 0;
     for (const gap of this.#gaps) {
@@ -110,7 +110,7 @@ export class GapScanner {
     return count;
   }
 
-  /** The partition has grown, or the queue has moved. A scan follows when the queue stands still. */
+  /** Schedules a scan for when the queue is idle. Call it when the partition has new data or the queue has advanced. */
   schedule(afterMs: number = IDLE_MS): void {
     if (this.#timer !== null || this.#hasEnded) return;
     const { stored } = this.#queue.state, { next } = stored;
@@ -121,7 +121,7 @@ export class GapScanner {
     });
   }
 
-  /** Scans the window, and moves the queue past a gap at its beginning. Returns whether it is complete. Never rejects. */
+  /** Scans the window and advances the queue past a leading gap. Returns whether it completed. Never rejects. */
   scan({ isForReport }: { isForReport: boolean }): Promise<boolean> {
     const { name, parts: { scanJob } } = this.#partition;
     return this.#scanning ??= this.#scan(isForReport).catch((error) => {
@@ -139,7 +139,7 @@ export class GapScanner {
     const { end } = partition.mustFindEndOffsets({ isUncommitted });
     for (let first; (first = this.#advance(isUncommitted)) < end && !this.#isWindowFull;) {
       const isTail = end - first <= TAIL_OFFSETS_MAX;
-      // Half of the burst is kept for reports.
+      // Half of the burst is reserved for reports.
       const reserveBytes = !isForReport ? BURST_BYTES / 2 : isTail ? -Infinity : 0;
       const span = { first, end };
       const read = () => this.#read(span, isUncommitted);
@@ -158,13 +158,13 @@ export class GapScanner {
     return bytes >= WINDOW_BYTES_MAX || this.#gaps.length >= this.#countGaps();
   }
 
-  /** Reports the gaps to the allowance. Returns how many the scanner may have. */
+  /** Reports the number of gaps to the allowance. Returns the maximum number that the scanner may hold. */
   #countGaps(): number {
     const { length } = this.#gaps;
     return Math.min(GAPS_MAX, Math.max(SPANS_MIN, length + this.#queue.allowance.hold(length)));
   }
 
-  /** Moves the window to the queue's position. Returns the first offset that is not scanned. */
+  /** Moves the window to the queue's position. Returns the first unscanned offset. */
   #advance(isUncommitted: boolean): number {
     const partition = this.#partition, { state } = this.#queue, { stored } = state;
     const { first } = partition.mustFindEndOffsets();
@@ -177,13 +177,13 @@ export class GapScanner {
     this.#countGaps();
     const [gap] = this.#gaps;
     if (gap !== undefined && gap.first <= stored.next) {
-      // With a record, the next leader doesn't count these offsets as lost either.
+      // Persist the skip, so that the next leader doesn't count these offsets as lost either.
       state.pass({ first: stored.next, end: gap.end, messages: [] });
       partition.changed();
     }
     this.#first = stored.next;
     this.#reads = this.#reads.filter(({ end }) => end > stored.next);
-    // What was deleted is counted by the queue's next update.
+    // Deleted offsets are counted by the queue's next update.
     return this.#scannedEnd < first ? Infinity : this.#scannedEnd;
   }
 
@@ -194,7 +194,7 @@ export class GapScanner {
       end: span.end,
       aheadEnd: span.end,
       bytesMax: READ_BYTES_MAX,
-      hasSome: false,
+      hasBatch: false,
       dateMs: partition.now().dateMs,
       queue: this.#queue.name,
       isUncommitted,
@@ -205,20 +205,20 @@ export class GapScanner {
   }
 
   #add({ end, first, messages, sizeBytes, unreadable }: ReadSpan): void {
-    // ⛔ Q22: unreadable messages are jobs. A take counts them as lost; as a gap they would vanish unreported.
-    const jobs = [...messages, ...unreadable].sort((a, b) => a.first - b.first);
+    // ⛔ Q22: unreadable messages are not gaps. A take request counts them as lost; a gap would hide the loss.
+    const found = [...messages, ...unreadable].sort((a, b) => a.first - b.first);
     const gapsMax = this.#countGaps();
     let after = first, scannedEnd = end;
-    for (const job of [...jobs, { first: end, end }]) {
-      if (job.first > end) break;
-      if (job.first > after) this.#addGap({ first: after, end: job.first });
-      after = Math.max(after, job.end);
+    for (const span of [...found, { first: end, end }]) {
+      if (span.first > end) break;
+      if (span.first > after) this.#addGap({ first: after, end: span.first });
+      after = Math.max(after, span.end);
       if (this.#gaps.length < gapsMax) continue;
       scannedEnd = Math.min(after, end);
       break;
     }
     this.#countGaps();
-    // Small reads are joined, so that their number is bounded.
+    // Merge small reads to bound the length of the list.
     const last = this.#reads.at(-1);
     if (last === undefined || last.sizeBytes >= READ_BYTES_MAX) {
       this.#reads.push({ end: scannedEnd, sizeBytes });

@@ -1,5 +1,5 @@
 /**
- * One queue in a partition that this node leads: reads for workers, ends leases on time, and sees to dead letters.
+ * The leader side of one queue in one partition: serves workers, expires leases, and writes dead letters.
  *
  * @module
  */
@@ -26,7 +26,7 @@ import type {
   PendingMessage,
   RedriveOutcome,
   RedriveResult,
-  Wanted,
+  AcquireRequest,
 } from "./queue_messages.ts";
 import {
   HELD_DATE_MS,
@@ -47,37 +47,40 @@ import type { CurrentTime, Run } from "./queue_types.ts";
 import { pendingCountOf, Redrive } from "./redrive.ts";
 import type { OpenAllowance } from "./span_memory.ts";
 
-/** Reads for one worker. Then others have their turn. */
+/** Maximum number of reads per take request, so that other requests aren't starved. */
 const READS_MAX = 32;
-/** Offsets in a read after one that had nothing for the worker: many delayed or aborted messages may follow. */
+/** Minimum offsets per read after an empty one, because many delayed or aborted messages may follow. */
 const SKIPPED_OFFSETS = 1024;
-/** The date may jump, so it is looked at this often while messages are delayed, milliseconds. */
+/** Maximum timer interval while messages are delayed, in milliseconds. The wall clock may jump. */
 const TIMER_MS_MAX = 10_000;
-/** After dead letters couldn't be written. */
+/** Backoff after a failure to write dead letters. */
 const DEAD_LETTER_BACKOFF = new Backoff({ minMs: 50, maxMs: 5000 });
-/** Maximum time between two checks of the quota that dead letters wait for, in milliseconds. */
+/** Maximum interval between quota checks while dead letters are throttled, in milliseconds. */
 const QUOTA_CHECK_MS = 500;
-/** How long reports show an invalid `deliver-after`, milliseconds. */
+/** Time for which reports show an invalid `deliver-after`, in milliseconds. */
 const INVALID_SHOWN_MS = 3_600_000;
-/** Reports show that the nodes' dates differ by more than this, milliseconds. */
+/** Clock skew above which reports show a problem, in milliseconds. */
 const CLOCK_SKEW_MS_MAX = 60_000;
-/** Maximum time that a report waits for the scan for gaps, in milliseconds. */
+/** Maximum time that a report waits for the gap scan, in milliseconds. */
 const SCAN_WAIT_MS_MAX = 1000;
-/** Maximum number of late or repeated acknowledgements in one request, as over HTTP. Each scans the ended leases. */
+/** Maximum number of late or duplicate acknowledgements per request, as in HTTP. Each one scans the ended leases. */
 const LATE_SPANS_MAX = 1000;
-/** Workers in a report. */
+/** Maximum number of workers in a report. */
 const WORKERS_MAX = 100;
-/** Shared by all queues without dying jobs: a node may lead 100,000. */
+/** Shared by all queues without archiving messages, because a node may lead 100,000 queues. */
 const NO_RUNS: ReadonlySet<Run> = new Set();
 const NO_QUOTA_OWNERS: ReadonlyMap<number, string> = new Map();
 
-/** `deadlineMs`: nothing is taken after this time, by the steady clock. */
-type TimedTakeRequest = Wanted & { readonly deadlineMs: number };
+/** A take request with a deadline on the monotonic clock. No message is acquired after it. */
+type TimedTakeRequest = AcquireRequest & { readonly deadlineMs: number };
 
-/** See the top of this file. Calls throw `NotLeaderError` or `SegmentClosedError` if they have done nothing. */
+/**
+ * Owns the state, timers, delay lists and gap scanner of one queue in one partition. `LeaderQueues` calls it. A call
+ * that throws `NotLeaderError` or `SegmentClosedError` had no effect.
+ */
 export class LeaderQueue {
-  /** The user whose quota counts what the queue stores: the last caller, or the queue's owner before the first call. */
-  payer: string;
+  /** The user whose quota is charged for the queue's writes: the last caller, or initially the queue's owner. */
+  quotaOwner: string;
   readonly #partition: PartitionQueues;
   readonly #info: QueueInfo;
   readonly #state: QueueState;
@@ -85,29 +88,29 @@ export class LeaderQueue {
   readonly #gaps: GapScanner;
   readonly #gapAllowance: OpenAllowance;
   readonly #leaseAllowance: OpenAllowance;
-  /** The last take. Two at a time would read the same messages. */
+  /** Serializes take requests. Concurrent ones would read the same messages. */
   readonly #taking = new SerialTasks();
   #timer: { timer: Timer; atMs: number } | null = null;
-  /** No lease ends before this time. */
+  /** No lease expires before this time. */
   #expiresMs = 0;
   #isDeadLettering = false;
-  /** Another attempt to write their letters needs no record. */
+  /** Archiving runs whose state is committed. Retrying their dead letters needs no new state record. */
   #committedArchiving: ReadonlySet<Run> = NO_RUNS;
-  /** Who pays for the letters of the dying runs, by the date of their death: the {@link payer} at that time. */
+  /** The user to charge for each archiving run, by failure time. It is the {@link quotaOwner} at that time. */
   #deadLetterQuotaOwners: ReadonlyMap<number, string> = NO_QUOTA_OWNERS;
-  /** Why dead letters can't be written. */
+  /** The error that currently prevents writing dead letters, or `null`. */
   #problem: string | null = null;
   #oldest = { offset: -1, timestampMs: -1 };
-  /** When a `deliver-after` was last found to be invalid, and why. */
+  /** The time and the error message of the last invalid `deliver-after`. */
   #invalid = { atMs: -Infinity, problem: "" };
-  /** What `PendingMessageMemory` has counted for it. */
+  /** Number of messages that are currently charged to `PendingMessageMemory`. */
   #countedMessages = 0;
   #hasEnded = false;
 
   constructor(partition: PartitionQueues, { info, state }: { info: QueueInfo; state: QueueState }) {
     this.#partition = partition;
     this.#info = info;
-    this.payer = info.owner;
+    this.quotaOwner = info.owner;
     this.#state = state;
     this.#lists = new DelayListReader(partition, {
       queue: info.name,
@@ -123,8 +126,8 @@ export class LeaderQueue {
     this.#tick();
   }
 
-  /** The partition has more messages. */
-  grown(): void {
+  /** Called when the partition has new messages. */
+  onNewData(): void {
     this.#gaps.schedule();
   }
 
@@ -138,7 +141,7 @@ export class LeaderQueue {
     this.#leaseAllowance.close();
   }
 
-  /** A record is about to be encoded. */
+  /** Called before a state record is encoded. */
   beforeRecord(at: CurrentTime): void {
     this.#lists.beforeRecord(at);
   }
@@ -152,7 +155,7 @@ export class LeaderQueue {
     return this.#partition.parts.settingsOf(this.#info);
   }
 
-  /** Whether a worker may get something now. */
+  /** Whether a take request may find a message now. */
   hasWork(): boolean {
     const { end } = this.#partition.mustFindEndOffsets(this.#settings), at = this.#partition.now();
     return this.#state.hasWork(end, at, this.#settings) || this.#lists.isBusy(at);
@@ -163,7 +166,7 @@ export class LeaderQueue {
     return this.#state.isDeferred;
   }
 
-  /** Gives messages to a worker. It writes nothing. */
+  /** Acquires messages for a worker, without writing to the log. */
   take(wanted: TimedTakeRequest): Promise<AcquiredMessages[]> {
     return this.#taking.run(() => this.#take(wanted));
   }
@@ -189,7 +192,7 @@ export class LeaderQueue {
     return all;
   }
 
-  /** One read. `null`: there is nothing to read, or it doesn't fit. */
+  /** Acquires the messages of one read. Returns `null` if there is nothing to read, or the next batch doesn't fit. */
   async #takeSome(wanted: TimedTakeRequest, offsets: number): Promise<AcquiredMessages | null> {
     const partition = this.#partition, state = this.#state, policy = this.#settings;
     const { at: before, end } = this.#update();
@@ -198,8 +201,8 @@ export class LeaderQueue {
     const leftMs = wanted.deadlineMs - before.nowMs;
     const reading = leftMs > 0 && partition.parts.reads.read(this, partition.name, {
       aheadEnd: next.end,
-      hasSome: wanted.delivered > 0,
-      // A message behind the end was given out while the queue had another isolation.
+      hasBatch: wanted.delivered > 0,
+      // A message beyond `end` was first delivered under a different isolation level.
       isUncommitted: policy.isUncommitted || next.first >= end,
       first: next.first,
       end: Math.min(next.end, next.first + offsets),
@@ -207,9 +210,9 @@ export class LeaderQueue {
       dateMs: before.dateMs,
       queue: this.#info.name,
     });
-    // ⛔ After that the worker's node gives up. What is taken then would be with nobody until its lease ends.
+    // ⛔ The requesting node stops waiting at the deadline. Messages acquired later would be stuck until lease expiry.
     if (!reading || !await withLimit(partition.parts.clock, leftMs, reading)) {
-      throw new UnavailableError(`${partition.name} can't be read in time`);
+      throw new UnavailableError(`timed out reading ${partition.name}`);
     }
     const read = await reading;
     try {
@@ -218,9 +221,9 @@ export class LeaderQueue {
       const at = partition.now();
       const { holder, isPortable, session, takeId, worker } = wanted;
       const untilMs = at.nowMs + (wanted.leaseMs ?? policy.leaseMs);
-      const lease = { holder, session, takeId, worker, untilMs, isPortable, isKept: false };
+      const lease = { holder, session, takeId, worker, untilMs, isPortable, isPersistent: false };
       const { next: from } = state.stored;
-      this.#countMemory(); // other takes have run during the read
+      this.#countMemory(); // other queues may have used memory during the read
       for (const span of read.unreadable) partition.parts.onLost(state.loseWaiting(span));
       const { count, delivered, isBusy } = wanted;
       const spans = state.take(read, { count, delivered, isBusy, lease }, { at, policy });
@@ -231,12 +234,12 @@ export class LeaderQueue {
         state.stored.lost += count;
         partition.parts.onLost(count);
       }
-      // Otherwise the next leader would count the loss again.
+      // Persist the loss. Otherwise the next leader would count it again.
       if (read.unreadable.length > 0) partition.changed();
       if (read.invalid.length > 0) this.#handleInvalid(read, at);
       if (state.stored.next > from) this.#gaps.schedule();
       if (spans.length > 0) this.#expiresMs = Math.min(this.#expiresMs, untilMs);
-      let ms = Math.min(this.#expiresMs - at.nowMs, this.#lists.tend(at));
+      let ms = Math.min(this.#expiresMs - at.nowMs, this.#lists.advance(at));
       for (const { dateMs } of read.messages) if (dateMs > 0) ms = Math.min(ms, dateMs - at.dateMs);
       this.#arm(at, ms);
       const span = { first: spans[0]?.first ?? 0, end: spans.at(-1)?.end ?? 0 };
@@ -254,7 +257,7 @@ export class LeaderQueue {
         spans,
         sizeBytes,
         deliveryMax,
-        isAfterExpiry: deliveryMax === 1 && state.runAt(span.first)!.lapsed !== undefined,
+        isAfterExpiry: deliveryMax === 1 && state.runAt(span.first)!.expiredLease !== undefined,
       };
     } finally {
       read.release();
@@ -262,30 +265,30 @@ export class LeaderQueue {
   }
 
   /**
-   * ⛔ O1: a message with an invalid `deliver-after` is never delivered by itself. It becomes a dead letter. A queue
-   * without dead letters would drop it, so that one holds it until an operator decides.
+   * ⛔ O1: a message with an invalid `deliver-after` is never delivered automatically. It is dead-lettered. If the queue
+   * has no dead-letter topic, that would drop it, so it is held until an operator releases or rejects it.
    */
   #handleInvalid({ invalid }: ReadSpan, at: CurrentTime): void {
     const state = this.#state, policy = this.#settings;
     for (const { offset, problem } of invalid) {
-      // It has not entered the runs yet, or an operator has released or redriven it.
+      // Skip a message that is not in the runs yet, or that an operator has released or redriven.
       if (state.runAt(offset)?.dateMs !== HELD_DATE_MS) continue;
-      const outcome = policy.hasDeadLetters ? "is a dead letter" : "is held";
-      const job = `job ${this.#partition.index}/${offset}`;
-      this.#invalid = { atMs: at.nowMs, problem: `${job} ${outcome}, because its ${problem}` };
+      const outcome = policy.hasDeadLetters ? "was dead-lettered" : "is on hold";
+      const message = `message ${this.#partition.index}/${offset}`;
+      this.#invalid = { atMs: at.nowMs, problem: `${message} ${outcome} because its ${problem}` };
       if (policy.hasDeadLetters) state.decide(offset, "reject", { at, policy, cause: problem });
     }
-    this.#review(at);
+    this.#onRunsChanged(at);
   }
 
   /**
-   * Does what workers say. ⛔ Resolves when that is committed, with whether each acknowledgement counts.
-   * A repeated one waits, too: the first may not be committed yet.
+   * Applies acknowledgements, and returns whether each one was valid. ⛔ Resolves only when they are committed. A
+   * duplicate also waits, because the original may not be committed yet.
    *
-   * @param options `isAllOrNothing`: as Kafka's clients expect it.
+   * @param options `isAllOrNothing` rejects all acknowledgements if one is invalid, as Kafka clients expect.
    */
   async acknowledge(
-    said: readonly Acknowledgement[],
+    acks: readonly Acknowledgement[],
     { isAllOrNothing }: { isAllOrNothing: boolean },
   ): Promise<boolean[]> {
     const state = this.#state, settings = this.#settings;
@@ -297,70 +300,70 @@ export class LeaderQueue {
       return ++lateSpans <= LATE_SPANS_MAX && lateOffsets <= LATE_OFFSETS_MAX &&
         state.isValid(each, settings);
     };
-    if (isAllOrNothing && !said.every(isValid)) return said.map(() => false);
-    const done = said.map((each) => {
+    if (isAllOrNothing && !acks.every(isValid)) return acks.map(() => false);
+    const done = acks.map((each) => {
       const ms = each.ms ?? (each.action === "extend" ? settings.leaseMs : undefined);
       return state.acknowledge({ ...each, ms }, at, settings);
     });
-    if (said.every(({ action }) => action === "accept")) this.#offerWork();
-    else this.#review(at);
+    if (acks.every(({ action }) => action === "accept")) this.#wakeWorkers();
+    else this.#onRunsChanged(at);
     if (done.includes(true)) await this.#partition.commit();
     return done;
   }
 
-  /** Ends all leases of a holder or session that has left. */
-  async releaseAll(holder: string, { isOrderly }: { isOrderly: boolean }): Promise<void> {
+  /** Releases all leases of a holder or session that has disconnected. */
+  async releaseAll(holder: string, { isGraceful }: { isGraceful: boolean }): Promise<void> {
     const { at } = this.#update(), policy = this.#settings;
-    const isChanged = isOrderly
+    const isChanged = isGraceful
       ? this.#state.closeSession(holder, { at, policy })
       : this.#state.expire(at, policy, holder);
     if (!isChanged) return;
-    this.#review(at);
+    this.#onRunsChanged(at);
     await this.#partition.commit();
   }
 
-  /** See {@link QueueState.cancelTake}. It works between two segments, too: a node that was silent gets a new one. */
+  /** See {@link QueueState.cancelTake}. It also works during a rollover, which follows when a node was unresponsive. */
   async cancelTake(takeId: string): Promise<void> {
     if (!this.#state.cancelTake(takeId)) return;
-    this.#review(this.#partition.now());
+    this.#onRunsChanged(this.#partition.now());
     await this.#partition.commit();
   }
 
-  /** See `pending_messages.ts`. */
+  /** Returns a sample of the pending messages. See `pending_messages.ts`. */
   async unfinished(): Promise<PendingMessage[]> {
     this.#update();
-    const jobs = await pendingMessages(this.#partition, {
+    const messages = await pendingMessages(this.#partition, {
       queue: this.#info.name,
       state: this.#state,
       isUncommitted: this.#settings.isUncommitted,
     });
-    this.#review(this.#partition.now());
-    return jobs;
+    this.#onRunsChanged(this.#partition.now());
+    return messages;
   }
 
-  /** Does what an operator says about one of these. Resolves when that is committed; with false, if it is none of them. */
+  /** Releases or rejects a pending message for an operator. Resolves when committed, or with false if not pending. */
   async decide(offset: number, action: "release" | "reject"): Promise<boolean> {
-    // Another leader may have shown it.
+    // The operator may have listed the message on a previous leader.
     if (offset >= this.#state.stored.next) await this.unfinished();
     const { at } = this.#update();
     if (!this.#state.decide(offset, action, { at, policy: this.#settings })) return false;
-    this.#review(at);
+    this.#onRunsChanged(at);
     await this.#partition.commit();
     return true;
   }
 
-  /** Forgets all that isn't finished, and goes on at an offset. Returns that, within what the partition has. */
+  /** Discards all pending messages and continues at `offset`. Returns that offset, clamped to the partition's range. */
   async reset(offset: number): Promise<number> {
     const { end, first } = this.#partition.mustFindEndOffsets(this.#settings);
     const next = Math.max(first, Math.min(offset, end));
     this.#state.reset(next);
     this.#invalid.atMs = -Infinity;
-    this.#offerWork();
+    this.#wakeWorkers();
     await this.#partition.commit();
     return next;
   }
 
-  /** Drops all waiting and delayed jobs. Resolves when that is committed. */
+  /** Drops all waiting and delayed messages. Resolves when that is committed. */
   async purge(): Promise<void> {
     const { end } = this.#update();
     this.#state.purge(end);
@@ -369,27 +372,27 @@ export class LeaderQueue {
     await this.#partition.commit();
   }
 
-  /** Ends leases that are over, and passes what was deleted. */
+  /** Expires leases, and skips messages below the log start offset. */
   #update(): { at: CurrentTime; end: number } {
     const { end, first } = this.#partition.mustFindEndOffsets(this.#settings);
     const at = this.#partition.now();
     this.#countMemory();
-    if (this.#state.stored.lists.length > 0) this.#arm(at, this.#lists.tend(at));
+    if (this.#state.stored.lists.length > 0) this.#arm(at, this.#lists.advance(at));
     const { next } = this.#state.stored;
-    const lost = this.#state.skipTo(first, this.#gaps.jobsIn({ first: next, end: first }));
+    const lost = this.#state.skipTo(first, this.#gaps.messagesIn({ first: next, end: first }));
     if (lost > 0 || next < first) {
       this.#partition.parts.onLost(lost);
       this.#partition.changed();
-      this.#arm(at, 0); // more may leave the lists now
+      this.#arm(at, 0); // there may be capacity to pull from the delay lists now
     }
     if (at.nowMs >= this.#expiresMs) {
       if (this.#state.expire(at, this.#settings)) this.#partition.changed();
-      this.#review(at);
+      this.#onRunsChanged(at);
     }
     return { at, end };
   }
 
-  /** Tells the node how many jobs the queue holds, and learns how many it may hold. */
+  /** Reports the queue's number of in-memory messages to the node, and updates its limit. */
   #countMemory(): void {
     const { pendingMessageMemory } = this.#partition.parts, { owner } = this.#info;
     const held = this.#hasEnded ? 0 : this.#state.held;
@@ -398,28 +401,28 @@ export class LeaderQueue {
     this.#state.heldMax = held + pendingMessageMemory.capacityFor(owner, held);
   }
 
-  /** Sees to all that follows from a change of the runs. */
-  #review(at: CurrentTime): void {
+  /** Updates memory accounting, timers and dead-lettering after the runs have changed, and wakes workers. */
+  #onRunsChanged(at: CurrentTime): void {
     this.#countMemory();
     const { runs } = this.#state.stored;
     this.#expiresMs = runs.reduce((ms, { lease }) => Math.min(ms, lease?.untilMs ?? ms), Infinity);
-    this.#arm(at, Math.min(this.#lists.tend(at), this.#state.msUntilChange(at)));
+    this.#arm(at, Math.min(this.#lists.advance(at), this.#state.msUntilChange(at)));
     if (runs.some(({ cause }) => cause !== null)) this.#markArchiving();
-    this.#offerWork();
+    this.#wakeWorkers();
   }
 
-  #offerWork(): void {
+  #wakeWorkers(): void {
     this.#countMemory();
     try {
-      // Each acknowledgement would wake all workers that wait.
+      // Without this check, every acknowledgement would wake all waiting workers.
       if (!this.hasWork()) return;
     } catch {
-      // The next segment is about to begin: they find out.
+      // A rollover is in progress. Wake the workers, so that they retry.
     }
     this.#partition.parts.onWork(this.#info.id, this.#partition.name);
   }
 
-  /** The timer fires after `ms`, or earlier. */
+  /** Sets the timer to fire after at most `ms`. */
   #arm({ nowMs }: CurrentTime, ms: number): void {
     const delayMs = Math.min(Math.max(Math.ceil(ms), 1), TIMER_MS_MAX);
     const atMs = nowMs + delayMs;
@@ -442,15 +445,15 @@ export class LeaderQueue {
   }
 
   #markArchiving(): void {
-    const payers = new Map<number, string>();
+    const quotaOwners = new Map<number, string>();
     for (const { cause, dateMs } of this.#state.stored.runs) {
-      if (cause !== null) payers.set(dateMs, this.#deadLetterQuotaOwners.get(dateMs) ?? this.payer);
+      if (cause !== null) quotaOwners.set(dateMs, this.#deadLetterQuotaOwners.get(dateMs) ?? this.quotaOwner);
     }
-    this.#deadLetterQuotaOwners = payers;
+    this.#deadLetterQuotaOwners = quotaOwners;
     if (!this.#isDeadLettering) this.#deadLetterAll();
   }
 
-  /** Writes the dead letters. A message stays in its run until it has one, however long that takes. */
+  /** Writes all dead letters, retrying indefinitely. A message stays in its run until its dead letter is committed. */
   async #deadLetterAll(): Promise<void> {
     const { clock, deadLetterJob, random } = this.#partition.parts;
     const subject = `${this.#partition.name}, queue ${this.#info.name}`;
@@ -460,11 +463,11 @@ export class LeaderQueue {
         const delayMs = await deadLetterJob.track(this.#deadLetterSome(), subject);
         if (delayMs === null) break;
         failures = 0;
-        // Meanwhile the quota may be raised, or another user may reject a job.
+        // Cap the sleep, because the quota may be raised or another user may reject a message.
         if (delayMs > 0) await sleep(clock, Math.min(delayMs, QUOTA_CHECK_MS));
       } catch (error) {
         if (DEAD_LETTER_BACKOFF.ceilingMs(++failures) === DEAD_LETTER_BACKOFF.maxMs) {
-          this.#problem = `dead letters can't be written: ${wireMessage(error)}`;
+          this.#problem = `failed to write dead letters: ${wireMessage(error)}`;
         }
         await sleep(clock, DEAD_LETTER_BACKOFF.delayMs(failures, random));
       }
@@ -474,53 +477,53 @@ export class LeaderQueue {
     this.#problem = null;
   }
 
-  /** Returns how long the next step must wait for a quota, in milliseconds; `null` if nothing is dying. */
+  /** Writes one step of dead letters. Returns the throttle time in milliseconds, or `null` if none are left. */
   async #deadLetterSome(): Promise<number | null> {
     const partition = this.#partition, state = this.#state;
     const dying = state.stored.runs.filter(({ cause }) => cause !== null);
     if (dying.length === 0) return null;
-    const payers = Map.groupBy(
+    const quotaOwners = Map.groupBy(
       dying,
-      ({ dateMs }) => this.#deadLetterQuotaOwners.get(dateMs) ?? this.payer,
+      ({ dateMs }) => this.#deadLetterQuotaOwners.get(dateMs) ?? this.quotaOwner,
     );
-    // ⛔ The date of the death comes first. With another one, the next leader's letter wouldn't count as a repetition.
+    // ⛔ Commit the failure time first. The dead letter's id includes it, so the next leader needs it to deduplicate.
     if (!dying.every((run) => this.#committedArchiving.has(run))) await partition.commit();
     this.#committedArchiving = new Set(dying);
     const settings = this.#settings;
     if (settings.hasDeadLetters) {
-      const delays = [...payers.keys()].map((payer) => ({
-        payer,
-        ms: copyDelayMs(partition.parts, payer),
+      const delays = [...quotaOwners.keys()].map((quotaOwner) => ({
+        quotaOwner,
+        ms: copyDelayMs(partition.parts, quotaOwner),
       }));
-      const { ms, payer } = delays.reduce((first, each) => each.ms < first.ms ? each : first);
+      const { ms, quotaOwner } = delays.reduce((first, each) => each.ms < first.ms ? each : first);
       if (ms > DEAD_LETTER_BACKOFF.maxMs) {
         this.#problem =
-          `dead letters wait for the quota of ${payer}: walrus cli users quota raises it`;
+          `dead letters are throttled by the quota of user ${quotaOwner}: raise it with walrus cli users quota`;
       }
       if (ms > 0) return ms;
-      const source = { queue: this.#info, index: partition.index, payer, settings };
-      const { letters, topic } = await sendDeadLetters(partition.parts, source, payers.get(payer)!);
+      const source = { queue: this.#info, index: partition.index, quotaOwner, settings };
+      const { letters, topic } = await sendDeadLetters(partition.parts, source, quotaOwners.get(quotaOwner)!);
       if (letters.length === 0) return 0;
       this.#problem = null;
       for (const { deadLetterOffset, offset, run } of letters) {
-        state.bury(offset, run, { topic, offset: deadLetterOffset });
+        state.archive(offset, run, { topic, offset: deadLetterOffset });
       }
     } else {
       for (const run of dying) {
-        for (let at = run.first; at < run.end; at++) state.bury(at, run, null);
+        for (let at = run.first; at < run.end; at++) state.archive(at, run, null);
       }
     }
     partition.changed();
-    this.#review(partition.now()); // lists may have waited for room
+    this.#onRunsChanged(partition.now()); // the delay lists may be waiting for capacity
     return 0;
   }
 
-  /** Redrives as many dead letters as it can in a moment. Resolves when that is committed. */
+  /** Redrives as many dead letters as possible within a short time limit. Resolves when that is committed. */
   redriveMessages({ mayAppend }: { mayAppend: boolean }): Promise<RedriveResult> {
     return this.#redrive(mayAppend, (redrive) => redrive.all());
   }
 
-  /** The same for the letter at this offset of the dead-letter topic. */
+  /** Redrives the dead letter at one offset of the dead-letter topic. Resolves when that is committed. */
   redriveSingle(
     { deadLetterOffset, mayAppend, topic }: {
       mayAppend: boolean;
@@ -532,14 +535,14 @@ export class LeaderQueue {
   }
 
   async #redrive<T>(mayAppend: boolean, run: (redrive: Redrive) => Promise<T>): Promise<T> {
-    const options = { queue: this.#info, state: this.#state, payer: this.payer, mayAppend };
+    const options = { queue: this.#info, state: this.#state, quotaOwner: this.quotaOwner, mayAppend };
     const result = await run(new Redrive(this.#partition, options));
-    this.#offerWork();
+    this.#wakeWorkers();
     await this.#partition.commit();
     return result;
   }
 
-  /** @param options `mayRead`: whether it may read messages, for an exact count and for the time of the oldest one. */
+  /** @param options `mayRead` allows log reads, which give an exact count and the oldest message's timestamp. */
   async report({ mayRead }: { mayRead: boolean }): Promise<PartitionQueueReport> {
     const partition = this.#partition, state = this.#state;
     if (mayRead && state.stored.next < this.#update().end) {
@@ -560,7 +563,7 @@ export class LeaderQueue {
       partition: partition.index,
       start: state.start,
       end,
-      waiting: due + inLists.due + this.#gaps.jobsIn({ first: next, end }),
+      waiting: due + inLists.due + this.#gaps.messagesIn({ first: next, end }),
       delayed: delayed + inLists.delayed,
       ...counts,
       retried,
@@ -568,9 +571,9 @@ export class LeaderQueue {
       lost,
       deadLetters: pendingCountOf(letters),
       letters,
-      isFull: state.untaken >= WAITING_MAX && !this.#lists.wantsList(at),
-      problem: this.#problem ?? this.#lists.problem ?? this.#problemOfMemory(end) ??
-        this.#problemOfDates(at),
+      isFull: state.unacquired >= WAITING_MAX && !this.#lists.wantsList(at),
+      problem: this.#problem ?? this.#lists.problem ?? this.#memoryProblem(end) ??
+        this.#timingProblem(at),
       workers: [...workers].map(([worker, taken]) => ({ worker, taken })),
       oldestMs: oldest < end && (mayRead || this.#oldest.offset === oldest)
         ? await this.#timeOf(oldest)
@@ -578,14 +581,14 @@ export class LeaderQueue {
     };
   }
 
-  #problemOfMemory(end: number): string | null {
+  #memoryProblem(end: number): string | null {
     const { held, heldMax, stored } = this.#state;
     if (held < heldMax || stored.next >= end) return null;
-    return `the leader's memory for unfinished jobs of the queue's owner is used up, so workers get ` +
-      `fewer new jobs: finish jobs, or raise --memory`;
+    return `the queue's owner has reached its memory limit for pending messages on the leader, ` +
+      `so delivery is throttled: acknowledge pending messages, or increase --memory`;
   }
 
-  #problemOfDates({ dateMs, nowMs }: CurrentTime): string | null {
+  #timingProblem({ dateMs, nowMs }: CurrentTime): string | null {
     if (nowMs - this.#invalid.atMs <= INVALID_SHOWN_MS) return this.#invalid.problem;
     const { lists, runs } = this.#state.stored;
     const { ms } = retentionOf(this.#partition.topic);
@@ -594,16 +597,16 @@ export class LeaderQueue {
       ...runs.map((run) => run.dateMs),
     );
     if (latestMs >= HELD_DATE_MS) {
-      return "jobs are held, because their deliver-after is invalid: release, reject or purge them";
+      return "messages with an invalid deliver-after header are on hold: release, reject or purge them";
     }
     if (ms !== null && latestMs > dateMs + ms) {
       return `messages are delayed until ${new Date(latestMs).toISOString()}, ` +
-        `and retention.ms=${ms} lets them be deleted before that`;
+        `but retention.ms=${ms} may delete them earlier`;
     }
     const { skewMs } = this.#partition;
     if (latestMs <= dateMs || skewMs <= CLOCK_SKEW_MS_MAX) return null;
-    return `the leader's date differs from the other nodes' by ${Math.round(skewMs / 1000)} s, ` +
-      `so delayed jobs may be late: correct the clock that is wrong`;
+    return `the leader has a clock skew of ${Math.round(skewMs / 1000)} s, ` +
+      `so delayed messages may be late: synchronize the nodes' clocks`;
   }
 
   async #timeOf(offset: number): Promise<number | null> {

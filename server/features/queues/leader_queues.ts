@@ -1,6 +1,6 @@
 /**
- * The queues of all partitions that this node leads. For each queue it knows which of them may have work, so a worker
- * costs the same with one partition as with thousands.
+ * The queues of all partitions that this node leads. Each queue tracks which partitions may have messages available,
+ * so the cost of a take request doesn't depend on the number of partitions.
  *
  * @module
  */
@@ -33,32 +33,32 @@ import type {
   LocallyAcquired,
   PartitionQueueReport,
   QueueTarget,
-  TakeHere,
+  LocalTakeRequest,
 } from "./queue_messages.ts";
 import { QueueReads } from "./queue_reads.ts";
 import { emptyReport } from "./queue_reports.ts";
 import { QueueSettings } from "./queue_settings.ts";
 
-/** Partitions that one take looks at, and that a report asks at a time. */
+/** Maximum number of partitions that a take request visits, and that a report queries concurrently. */
 const VISITS_MAX = 128;
-/** A take looks at no further partition after this time, and waits no longer for one to be opened, milliseconds. */
+/** Time limit for a take request to visit further partitions or to wait for one to open, in milliseconds. */
 const TAKE_MS = 200;
-/** A report opens no further queue after this time, milliseconds. Their partitions count as unavailable. */
+/** Time limit for a report to open further queues, in milliseconds. Remaining partitions count as unavailable. */
 const REPORT_MS = 0.7 * REQUEST_TIMEOUT_MS;
 /**
- * A report reads messages, for exact counts and the oldest time, only during this time, milliseconds, and in this number of
- * partitions of the node at once. The next report has the results, and gets further.
+ * Limits on the log reads that give a report exact counts and the oldest timestamp: their duration in milliseconds, and
+ * the number of partitions read concurrently on the node. Results are cached, so the next report gets further.
  */
 const REPORT_READS_MS = 1000;
 const REPORTS_READING_MAX = 2 * VISITS_MAX;
-/** Time that failures of the queues' background work must span before they are reported, milliseconds. */
+/** Time for which a queue's background job must keep failing before it is reported, in milliseconds. */
 const GRACE_MS = 15_000;
 const NO_SETTINGS: Readonly<SettingValues> = {};
 
-/** The partitions in which a queue may have work, those that have waited for longest first. */
+/** The partitions in which a queue may have messages available, least recently visited first. */
 class ReadyPartitions {
   readonly partitions: Set<PartitionInfo["name"]> = new Set();
-  /** Those with a job that needs a smaller delivery. They come first, or the others' new jobs would starve it. */
+  /** Partitions with a message that needs a smaller delivery. They go first, so that new messages can't starve it. */
   readonly deferred: Set<PartitionInfo["name"]> = new Set();
   version = 0;
   readonly waiting: Set<() => void> = new Set();
@@ -74,18 +74,18 @@ class ReadyPartitions {
   }
 }
 
-/** One per node. It has nothing to do until somebody uses a queue. */
+/** Owns the queue state of all partitions that this node leads, loaded lazily. `Queues` and the queue RPCs call it. */
 export class LeaderQueues {
-  /** Messages that queues have lost here: see `StoredQueue`. */
+  /** Number of messages that queues on this node have lost. See `StoredQueue.lost`. */
   lost = 0;
   readonly #parts: QueueParts;
   readonly #partitions: Map<string, PartitionQueues> = new Map();
-  /** Led partitions without any message, whose queues were asked for and not opened. The first message opens them. */
+  /** Empty partitions whose queues were requested but not opened. The first message opens them. */
   readonly #empty: Set<string> = new Set();
-  /** By the queue's id. */
+  /** Keyed by queue id. */
   readonly #ready: Map<number, ReadyPartitions> = new Map();
   readonly #settings: WeakMap<QueueInfo, QueueSettings> = new WeakMap();
-  /** Reports of single partitions that may be reading messages. */
+  /** Number of partition reports in progress that may read the log. */
   #reading = 0;
   #isStopped = false;
 
@@ -94,7 +94,7 @@ export class LeaderQueues {
       & Omit<QueueParts, "onLost" | "onWork" | "reads" | "scans" | "settingsOf" | `${string}Job`>
       & { jobs: BackgroundJobs },
   ) {
-    // Notes: a user's wrong setting must not keep an operator from restarting a node.
+    // The severity is only "note", because a user's misconfiguration must not block a node restart.
     const register = (name: string, impact: string) =>
       parts.jobs.register({
         name,
@@ -105,10 +105,10 @@ export class LeaderQueues {
       });
     this.#parts = {
       ...parts,
-      deadLetterJob: register("dead-letter", "dead letters can't be written"),
-      delayJob: register("delayed-message", "a queue's delayed messages may be late"),
-      stateJob: register("queue-state", "workers' acknowledgements can't be stored"),
-      scanJob: register("queue-count", "a queue's counts of waiting and lost jobs may be too high"),
+      deadLetterJob: register("dead-letter", "dead letters are not being written"),
+      delayJob: register("delayed-message", "a queue's delayed messages may be delivered late"),
+      stateJob: register("queue-state", "acknowledgements are not being persisted"),
+      scanJob: register("queue-count", "a queue's waiting and lost message counts may be too high"),
       scans: new ScanLimiter(parts.clock),
       reads: new QueueReads(parts),
       settingsOf: (queue) => this.settingsOf(queue),
@@ -117,7 +117,7 @@ export class LeaderQueues {
     };
   }
 
-  /** What holds for the queue now. */
+  /** Returns the queue's effective settings. */
   settingsOf(queue: QueueInfo): QueueSettings {
     const given = this.#parts.metadata.state.queues.settings.get(queue.name)?.settings ??
       NO_SETTINGS;
@@ -128,7 +128,7 @@ export class LeaderQueues {
     return settings;
   }
 
-  /** `null`: anything may have changed. */
+  /** Handles a metadata change. `null` means that anything may have changed. */
   metadataChanged(change: Change | null): void {
     if (this.#partitions.size + this.#ready.size + this.#empty.size === 0) return;
     const { partitions, queues } = this.#parts.metadata.state;
@@ -152,57 +152,57 @@ export class LeaderQueues {
     const isHere = openSegmentOf(partition).leader === routes.nodeId;
     if (!isHere) this.#empty.delete(name);
     for (const { id } of state.queues.of(partition.topic.name).values()) {
-      // Workers that wait here must look for the new leader, too.
+      // If leadership has moved away, wake the local waiters so that they find the new leader.
       if (isHere) this.#ready.get(id)?.add(name);
       else this.#ready.get(id)?.wake();
     }
   }
 
-  /** The partition has more messages. Called in every commit cycle. */
-  grown(partition: string): void {
+  /** Called in every commit cycle in which the partition has new messages. */
+  onNewData(partition: string): void {
     if (this.#empty.size > 0 && this.#empty.delete(partition)) this.#openAll(partition);
-    if (this.#partitions.size > 0) this.#partitions.get(partition)?.grown();
+    if (this.#partitions.size > 0) this.#partitions.get(partition)?.onNewData();
   }
 
-  /** From their first record on, the queues count what retention deletes. */
+  /** Opens all queues of the partition. Once a queue has a state record, it counts messages lost to retention. */
   #openAll(name: string): void {
     const { clock, metadata } = this.#parts;
     for (const info of metadata.state.queues.of(topicOfPartition(name)).values()) {
       this.#ready.get(info.id)?.add(name);
-      // The writer that calls `grown()` must not be entered again. After a failure, the next take opens the queue.
+      // Defer, because the calling segment writer is not reentrant. If this fails, the next take request retries.
       clock.soon(() => void this.#partitionOf(name)?.open(info).catch(() => {}));
     }
   }
 
-  /** Whether this node leads the partition, and it has never had a message. Then its first one calls {@link #openAll}. */
-  #noteIfEmpty(name: string): boolean {
+  /** Returns whether this node leads the partition and it never had a message. If so, tracks it in `#empty`. */
+  #trackIfEmpty(name: string): boolean {
     const led = this.#parts.routes.segments.led(name);
     if (led?.highWatermark !== 0 || !led.writer.mayBeEnd) return false;
     this.#empty.add(name);
     return true;
   }
 
-  /** Whether the queue has nothing to do in the partition before its first message. It needs no memory and no record there. */
+  /** Whether the queue needs neither memory nor a state record in the partition until its first message arrives. */
   #isIdle(info: QueueInfo, { index, name }: PartitionInfo): boolean {
     const startsAtFirst = info.fromMs === 0 || index >= info.partitions;
     if (!startsAtFirst && !this.#partitions.get(name)?.hasBegun(info.id)) return false;
-    return this.#noteIfEmpty(name);
+    return this.#trackIfEmpty(name);
   }
 
-  /** The partition's segment is about to be closed. */
+  /** Called before the partition's open segment is closed. */
   handOver(partition: string): void {
     this.#partitions.get(partition)?.handOver();
   }
 
-  /** For compaction: see {@link PartitionQueues.carryLists}. @throws {NotLeaderError | UnavailableError} */
+  /** Called by compaction. See {@link PartitionQueues.carryLists}. @throws {NotLeaderError | UnavailableError} */
   async carryLists(name: string, lastSegment: number): Promise<void> {
     if (!this.#hasQueues(name)) return;
     const partition = this.#partitionOf(name);
-    if (partition === undefined) throw new NotLeaderError(`this node doesn't lead ${name} now`);
+    if (partition === undefined) throw new NotLeaderError(`this node is not the leader of ${name}`);
     await partition.carryLists(lastSegment);
   }
 
-  /** For compaction: see {@link PartitionQueues.liveBytes}. `null`: the topic has no queues. */
+  /** Called by compaction. See {@link PartitionQueues.liveBytes}. Returns `null` if the topic has no queues. */
   liveBytesOf(name: string): number | null {
     return this.#hasQueues(name) ? this.#partitionOf(name)?.liveBytes() ?? Infinity : null;
   }
@@ -221,7 +221,7 @@ export class LeaderQueues {
     for (const ready of this.#ready.values()) ready.wake();
   }
 
-  /** Calls `wake` when the queue has another version here. Returns what ends that. */
+  /** Calls `wake` when the queue's local version differs from `version`. Returns a function that cancels the wait. */
   onWork({ id, version }: { id: number; version: number }, wake: () => void): () => void {
     const ready = this.#ready.get(id);
     if (ready?.version === version) ready.waiting.add(wake);
@@ -229,8 +229,8 @@ export class LeaderQueues {
     return () => ready?.waiting.delete(wake);
   }
 
-  /** Takes from one partition after the other, until the worker has enough. */
-  async take(request: TakeHere): Promise<LocallyAcquired> {
+  /** Acquires messages from the ready partitions in order, until the request is satisfied. */
+  async take(request: LocalTakeRequest): Promise<LocallyAcquired> {
     const { clock, metadata } = this.#parts;
     const info = metadata.state.queues.byId.get(request.id) ?? await this.#mustFind(request.id);
     const ready = this.#readyOf(info);
@@ -242,18 +242,18 @@ export class LeaderQueues {
     const startMs = clock.nowMs(), deadlineMs = startMs + REQUEST_TIMEOUT_MS / 2;
     const taken: AcquiredMessages[] = [];
     const delivery = { ...request, deadlineMs };
-    let isCut = false, isDeferred = false, problem: string | null = null;
+    let isPartial = false, isDeferred = false, problem: string | null = null;
     const { deferred, partitions } = ready;
     for (const name of deferred.size === 0 ? partitions : [...deferred, ...partitions]) {
       if (visited.has(name) || wanted?.has(name) === false) continue;
       const isDone = !hasCapacity(delivery) || visited.size === VISITS_MAX;
       if (isDone || clock.nowMs() > startMs + TAKE_MS) {
-        isCut = true;
+        isPartial = true;
         break;
       }
       visited.add(name);
       deferred.delete(name);
-      // To the end at once. Otherwise all workers would follow each other through the same partitions.
+      // Move the partition to the back immediately. Otherwise concurrent workers would all visit the same partitions.
       ready.partitions.delete(name);
       ready.partitions.add(name);
       let mayHaveMore = true;
@@ -262,17 +262,17 @@ export class LeaderQueues {
         const partition = known && !this.#isIdle(info, known) ? this.#partitionOf(name) : undefined;
         const queue = partition &&
           (partition.opened(info.id) ?? await this.#openSoon(partition, info));
-        if (queue) queue.payer = request.payer;
+        if (queue) queue.quotaOwner = request.quotaOwner;
         for (const some of await queue?.take(delivery) ?? []) {
           taken.push(some);
           addTo(delivery, some);
         }
         mayHaveMore = queue?.hasWork() ?? false;
-        isCut ||= mayHaveMore;
-        // Its next batch doesn't fit. Those of the other partitions would be read in vain, too.
+        isPartial ||= mayHaveMore;
+        // The next batch doesn't fit. Stop, because reads from other partitions would probably be wasted too.
         if (mayHaveMore && delivery.delivered > 0) delivery.bytesMax = 0;
         if (mayHaveMore && queue!.isDeferred) deferred.add(name);
-        // With other jobs the worker would stay busy, and never get this one.
+        // Stop here. More messages would keep the worker busy, and it would never receive the deferred one.
         isDeferred = request.isBusy === true && deferred.has(name);
         if (isDeferred) break;
       } catch (error) {
@@ -281,7 +281,7 @@ export class LeaderQueues {
       if (mayHaveMore) ready.partitions.add(name);
       else ready.partitions.delete(name);
     }
-    return { taken, version, isCut, isDeferred, problem };
+    return { taken, version, isPartial, isDeferred, problem };
   }
 
   #readyOf(info: QueueInfo): ReadyPartitions {
@@ -299,7 +299,7 @@ export class LeaderQueues {
     return partitions.filter((partition) => openSegmentOf(partition).leader === nodeId);
   }
 
-  /** `undefined`: another node leads it. */
+  /** Returns the partition's queues, or `undefined` if another node leads it. */
   #partitionOf(name: string): PartitionQueues | undefined {
     const known = this.#partitions.get(name);
     if (known !== undefined) return known;
@@ -311,19 +311,19 @@ export class LeaderQueues {
     return partition;
   }
 
-  /** A partition whose last record can't be read must not hold up the others. */
+  /** Opens a queue with a timeout, so that a partition with unreadable state doesn't block the others. */
   async #openSoon(partition: PartitionQueues, info: QueueInfo): Promise<LeaderQueue> {
     if (!partition.isOpening(info.id)) {
       await withLimit(this.#parts.clock, TAKE_MS, partition.open(info));
     }
     const queue = partition.opened(info.id);
     if (queue !== undefined) return queue;
-    throw new UnavailableError(`the queues of ${partition.name} are being read`);
+    throw new UnavailableError(`the queue state of ${partition.name} is still loading`);
   }
 
-  /** Resolves when the change is committed. `null`: this node doesn't lead the partition, and has done nothing. */
+  /** Applies a change and resolves when it is committed. Returns `null`, with no effect, if this node isn't leader. */
   async change<Result>(
-    { id, partition: name, payer }: QueueTarget,
+    { id, partition: name, quotaOwner }: QueueTarget,
     apply: (queue: LeaderQueue) => Result | Promise<Result>,
   ): Promise<{ result: Result } | null> {
     const info = this.#parts.metadata.state.queues.byId.get(id) ?? await this.#mustFind(id);
@@ -331,7 +331,7 @@ export class LeaderQueues {
       const partition = this.#partitionOf(name);
       if (partition === undefined) return null;
       const queue = partition.opened(id) ?? await partition.open(info);
-      queue.payer = partition.lastCaller = payer;
+      queue.quotaOwner = partition.lastCaller = quotaOwner;
       return { result: await apply(queue) };
     } catch (error) {
       if (isNotLeading(error)) return null;
@@ -339,7 +339,7 @@ export class LeaderQueues {
     }
   }
 
-  /** Reports the queues in all partitions that this node leads, as far as they can tell in time. */
+  /** Reports the queues in all partitions that this node leads. Partitions that time out are omitted. */
   async report(ids: readonly number[]): Promise<PartitionQueueReport[]> {
     const { clock, metadata } = this.#parts;
     const infos: QueueInfo[] = [];
@@ -360,7 +360,7 @@ export class LeaderQueues {
       const reported = this.#reportOf(info, { led, readsUntilMs: startMs + REPORT_READS_MS })
         .then((each) => reports.push(each), () => {}).finally(() => slow.delete(reported));
       slow.add(reported);
-      // A partition that can't be read must not hold up the others.
+      // An unreadable partition must not block the others.
       await withLimit(clock, TAKE_MS, reported);
     }, { concurrency: VISITS_MAX });
     const leftMs = Math.max(startMs + REQUEST_TIMEOUT_MS / 2 - clock.nowMs(), TAKE_MS);
@@ -373,8 +373,10 @@ export class LeaderQueues {
     { led, readsUntilMs }: { led: PartitionInfo; readsUntilMs: number },
   ): Promise<PartitionQueueReport> {
     const partition = this.#partitionOf(led.name);
-    if (partition === undefined) throw new NotLeaderError(`this node doesn't lead ${led.name} now`);
-    if (this.#noteIfEmpty(led.name)) {
+    if (partition === undefined) {
+      throw new NotLeaderError(`this node is not the leader of ${led.name}`);
+    }
+    if (this.#trackIfEmpty(led.name)) {
       await partition.begin(info);
       if (this.#isIdle(info, led)) return emptyReport(info.id, led.index);
     }
@@ -385,10 +387,10 @@ export class LeaderQueues {
     return await queue.report({ mayRead }).finally(() => this.#reading--);
   }
 
-  /** The node that asks may have newer metadata. @throws {UnknownQueueError} */
+  /** Finds a queue, and refreshes metadata if the requesting node's may be newer. @throws {UnknownQueueError} */
   async #mustFind(id: number): Promise<QueueInfo> {
     const { metadata, routes } = this.#parts;
-    if (id > metadata.state.queues.lastId) await routes.refresh("the queue is not known here");
+    if (id > metadata.state.queues.lastId) await routes.refresh("queue not found in local metadata");
     const info = metadata.state.queues.byId.get(id);
     if (info === undefined) throw new UnknownQueueError("the queue was deleted");
     return info;

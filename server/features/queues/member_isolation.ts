@@ -1,18 +1,18 @@
 /**
- * Keeps a last attempt alone in the process of a share group's member.
+ * Isolates a message's last delivery attempt within the process of a share group member.
  *
- * A delivery of one job (`delivery.ts`) is not enough. Kafka's clients fetch from all nodes at once, and fetch again before
- * their application has finished. A crash costs all these jobs an attempt. So ⛔ Q23: a member gets a last attempt only while
- * it holds no other job from any node, and gets no other job until it has acknowledged that one.
+ * A delivery of one message (`delivery.ts`) is not sufficient. Kafka clients fetch from all nodes concurrently, and
+ * prefetch while the application is still processing. A crash uses up an attempt of all those messages. ⛔ Q23: a member
+ * receives a last attempt only while it holds no message from any node, and nothing else until it acknowledges it.
  *
- * Each node counts the jobs that it has delivered to a member. Nodes talk to each other only for last attempts:
+ * Each node counts the messages that it has delivered to a member. Nodes coordinate only for last attempts:
  *
- * 1. Node A takes a last attempt, and sends a claim to all other nodes.
- * 2. Each of them stops its deliveries to the member, and replies whether the member holds jobs from there.
- * 3. If it holds none, A delivers the job. Otherwise A gives it back, and repeats the claim with the member's next fetches.
- * 4. With each fetch, the other nodes ask A whether its claim has ended.
+ * 1. Node A acquires a last attempt, and sends a claim on the member to all other nodes.
+ * 2. Each node pauses its deliveries to the member, and responds whether the member holds messages from it.
+ * 3. If the member holds none, A delivers the message. Otherwise A releases it, and claims again on later fetches.
+ * 4. On each fetch, the other nodes check with A whether its claim has ended.
  *
- * A node that doesn't reply counts as one without jobs and claims.
+ * An unresponsive node is treated as having no messages and no claims.
  *
  * @module
  */
@@ -25,72 +25,72 @@ import { countOf } from "./delivery.ts";
 import type { AcquiredMessages } from "./queue_messages.ts";
 import type { Acknowledgement } from "./queue_state.ts";
 
-/** Maximum number of members that a node remembers: twice its share sessions. The least recently served is evicted. */
+/** Maximum number of members that a node tracks: twice its share session limit. Eviction is in LRU order. */
 const MEMBERS_MAX = 4000;
-/** Time limit of a call to another node, milliseconds. */
+/** RPC timeout, in milliseconds. */
 const CALL_MS_MAX = 1000;
-/** An idle member waits this long for a node that has a claim and delivers nothing, milliseconds. It may no longer fetch there. */
+/** Time after which a claim without a delivery is ignored, in milliseconds. The member may have left that node. */
 const CLAIM_WAIT_MS_MAX = 1000;
 
-/** A member at one node. */
+/** The status of a member on one node. */
 interface MemberStatus {
-  /** It holds jobs from that node. */
+  /** Whether the member holds messages from the node. */
   readonly isBusy: boolean;
-  /** It holds a last attempt. */
+  /** Whether the member holds a last attempt. */
   readonly isIsolated: boolean;
-  /** The node has a last attempt for it, and waits until it is idle at all nodes. */
+  /** Whether the node has a last attempt for the member, and is waiting for it to be idle on all nodes. */
   readonly isClaimed: boolean;
 }
 
 const IDLE: MemberStatus = { isBusy: false, isIsolated: false, isClaimed: false };
 
-/** Asks for a member's status. With `isClaim`, the node also stops its deliveries to the member. */
+/** Queries a member's status. With `isClaim`, the node also pauses its deliveries to the member. */
 const ISOLATION_RPC = defineService("isolation", {
   status: rpc<{ key: string; isClaim: boolean }, MemberStatus>({ timeoutMs: CALL_MS_MAX }),
 });
 
 interface Member {
   session: string | undefined;
-  /** Number of jobs that it has not acknowledged. Valid until `untilMs`, when the last of their leases ends. */
+  /** Number of unacknowledged messages. It is valid until `untilMs`, when the last of their leases expires. */
   held: number;
   untilMs: number;
-  /** The last attempt, if that is what it holds. */
+  /** The last attempt that the member holds, if any. */
   isolated: { topic: string; partition: number; offset: number } | null;
   isClaimed: boolean;
-  /** The claims of other nodes. `untilMs`: see {@link CLAIM_WAIT_MS_MAX}. */
+  /** Claims by other nodes, keyed by node id. For `untilMs`, see {@link CLAIM_WAIT_MS_MAX}. */
   readonly claims: Map<number, { untilMs: number }>;
 }
 
 /** The result of one attempt to fill a delivery. */
 interface Round {
   readonly taken: readonly (AcquiredMessages & { readonly topic: string })[];
-  /** It has left a last attempt, because the member is busy. */
+  /** Whether a last attempt was deferred because the member is busy. */
   readonly isDeferred: boolean;
 }
 
-/** One fetch of a member. */
+/** A share fetch of one member. */
 export interface MemberFetch<R extends Round> {
   readonly queue: string;
   readonly holder: string;
   readonly session: string | undefined;
   readonly leaseMs: number;
-  /** `isBusy`: the member holds other jobs, so this must not take a last attempt. */
+  /** Acquires messages. With `isBusy`, the member holds other messages and must not receive a last attempt. */
   take(options: { isBusy: boolean }): Promise<R>;
-  /** Must report them to {@link MemberIsolation.onAcknowledged}. */
+  /** Releases undelivered messages. It must report them to {@link MemberIsolation.onAcknowledged}. */
   giveBack(taken: R["taken"]): Promise<void>;
 }
 
-/** What {@link MemberIsolation} needs. */
+/** Dependencies of {@link MemberIsolation}. */
 export interface MemberIsolationParts {
   readonly clock: Clock;
   readonly routes: Pick<Routes, "nodeId" | "peers">;
   readonly liveNodes: () => number[];
 }
 
-/** Owns a node's job counts and claims for each member. `Queues` calls it for share fetches and acknowledgements. */
+/** Owns the node's per-member message counts and claims. `Queues` calls it for share fetches and acknowledgements. */
 export class MemberIsolation {
   readonly #parts: MemberIsolationParts;
-  /** Members that hold jobs or have claims, by queue and holder. */
+  /** Members that hold messages or have claims, keyed by queue and lease holder. */
   readonly #members = new BoundedMap<string, Member>(MEMBERS_MAX);
 
   constructor(parts: MemberIsolationParts) {
@@ -99,7 +99,7 @@ export class MemberIsolation {
 
   readonly endpoints: Endpoints = serve(ISOLATION_RPC, {
     status: ({ isClaim, key }, { nodeId }) => {
-      const member = isClaim ? this.#remember(key) : this.#find(key);
+      const member = isClaim ? this.#findOrAdd(key) : this.#find(key);
       if (member === undefined) return IDLE;
       if (isClaim) member.claims.set(nodeId, { untilMs: Infinity });
       const { held, isClaimed, isolated } = member;
@@ -107,11 +107,11 @@ export class MemberIsolation {
     },
   });
 
-  /** Returns a round whose jobs may be delivered, or `null` if the member must acknowledge other jobs first. */
+  /** Acquires messages that are safe to deliver. Returns `null` if the member must first acknowledge others. */
   async take<R extends Round>(request: MemberFetch<R>): Promise<R | null> {
     const key = keyOf(request.queue, request.holder), known = this.#find(key);
     if (known !== undefined) {
-      // The leases of its last session have ended.
+      // A new session implies that the leases of the previous one have ended.
       if (known.session !== request.session) Object.assign(known, { held: 0, isolated: null });
       if (known.isolated !== null) return null;
       if (known.claims.size > 0 && await this.#isClaimedElsewhere(key, known)) return null;
@@ -121,11 +121,11 @@ export class MemberIsolation {
     const round = await request.take({ isBusy }), [first] = round.taken;
     if (known !== undefined) known.isClaimed = round.isDeferred;
     if (first === undefined) return round.isDeferred ? null : round;
-    const member = this.#remember(key);
+    const member = this.#findOrAdd(key);
     member.session = request.session;
     member.untilMs = this.#parts.clock.nowMs() + request.leaseMs;
     for (const { spans } of round.taken) member.held += countOf(spans);
-    // ⛔ A claim may have arrived during the take. Its node has heard that the member is idle here.
+    // ⛔ A claim may have arrived during the acquisition. The claiming node was told that the member is idle here.
     let mayDeliver = member.claims.size === 0;
     if (mayDeliver && first.deliveryMax === 1) {
       const { partition, spans, topic } = first;
@@ -138,20 +138,20 @@ export class MemberIsolation {
     return null;
   }
 
-  /** A request has these acknowledgements of one holder. The holder is done with their jobs, whatever the result is. */
+  /** Records one holder's acknowledgements. The holder is done with those messages, even if the request fails. */
   onAcknowledged(
     { partition, queue, topic }: { queue: string; topic: string; partition: number },
-    { leaseMs, said }: { said: readonly Acknowledgement[]; leaseMs: () => number },
+    { leaseMs, acks }: { acks: readonly Acknowledgement[]; leaseMs: () => number },
   ): void {
-    if (this.#members.size === 0 || said.length === 0) return;
-    const key = keyOf(queue, said[0]!.holder), member = this.#find(key);
+    if (this.#members.size === 0 || acks.length === 0) return;
+    const key = keyOf(queue, acks[0]!.holder), member = this.#find(key);
     if (member === undefined) return;
-    const ended = said.filter(({ action }) => action !== "extend"), job = member.isolated;
-    if (ended.length < said.length) member.untilMs = this.#parts.clock.nowMs() + leaseMs();
-    if (job === null) member.held = Math.max(0, member.held - countOf(ended));
-    else if (job.topic === topic && job.partition === partition) {
-      // Others are late acknowledgements of jobs that are no longer counted.
-      const isEnded = ended.some(({ end, first }) => first <= job.offset && job.offset < end);
+    const ended = acks.filter(({ action }) => action !== "extend"), message = member.isolated;
+    if (ended.length < acks.length) member.untilMs = this.#parts.clock.nowMs() + leaseMs();
+    if (message === null) member.held = Math.max(0, member.held - countOf(ended));
+    else if (message.topic === topic && message.partition === partition) {
+      // Any other acknowledgement is a late one, for a message that is no longer counted.
+      const isEnded = ended.some(({ end, first }) => first <= message.offset && message.offset < end);
       if (isEnded) Object.assign(member, { held: 0, isolated: null });
     }
     if (member.held === 0 && !member.isClaimed && member.claims.size === 0) {
@@ -159,31 +159,31 @@ export class MemberIsolation {
     }
   }
 
-  /** Stops the other nodes' deliveries to the member. Returns whether it holds no job from them. */
+  /** Pauses the other nodes' deliveries to the member. Returns true if it holds no messages from them. */
   async #claim(key: string): Promise<boolean> {
     const { liveNodes, routes } = this.#parts;
     const others = liveNodes().filter((node) => node !== routes.nodeId);
-    const all = await Promise.all(others.map((node) => this.#ask(node, { key, isClaim: true })));
+    const all = await Promise.all(others.map((node) => this.#queryStatus(node, { key, isClaim: true })));
     return !all.some(({ isBusy }) => isBusy);
   }
 
-  /** Removes the claims of other nodes that have ended. Returns whether any remain. */
+  /** Removes the ended claims of other nodes. Returns whether any claim remains. */
   async #isClaimedElsewhere(key: string, member: Member): Promise<boolean> {
     const { clock, routes } = this.#parts;
     await Promise.all([...member.claims].map(async ([node, claim]) => {
-      const { isClaimed, isIsolated } = await this.#ask(node, { key, isClaim: false });
+      const { isClaimed, isIsolated } = await this.#queryStatus(node, { key, isClaim: false });
       const nowMs = clock.nowMs();
       claim.untilMs = Math.min(claim.untilMs, nowMs + CLAIM_WAIT_MS_MAX);
-      // Of two nodes that wait for each other, the one with the lower id goes first.
+      // If two nodes have claimed the member, the one with the lower id goes first.
       const goesFirst = member.isClaimed && routes.nodeId < node;
       if (isIsolated || (isClaimed && !goesFirst && nowMs < claim.untilMs)) return;
-      // ⛔ The reply says nothing about a newer claim of that node.
+      // ⛔ The response doesn't cover a newer claim by the same node.
       if (member.claims.get(node) === claim) member.claims.delete(node);
     }));
     return member.claims.size > 0;
   }
 
-  #ask(node: number, request: { key: string; isClaim: boolean }): Promise<MemberStatus> {
+  #queryStatus(node: number, request: { key: string; isClaim: boolean }): Promise<MemberStatus> {
     return ISOLATION_RPC.status.call(this.#parts.routes.peers, node, request).catch(() => IDLE);
   }
 
@@ -195,7 +195,7 @@ export class MemberIsolation {
     return member;
   }
 
-  #remember(key: string): Member {
+  #findOrAdd(key: string): Member {
     const member = this.#find(key) ?? {
       session: undefined,
       held: 0,

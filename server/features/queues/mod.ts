@@ -1,23 +1,19 @@
 /**
- * Queues: workers take single messages of a topic for a time, and say what became of each.
+ * Queues (KIP-932): workers acquire individual messages of a topic under a lease, and acknowledge each one.
  *
- * - `queue_state.ts` is one queue in one partition, pure. `queue_record.ts` encodes its changes, and
- *   `record_chain.ts` decides when a snapshot is due.
- * - `delivery.ts` limits the size of deliveries, `ended_leases.ts` serves late and repeated acknowledgements.
- * - `gap_scanner.ts` finds the offsets without a job, for the counts.
- * - `delay_lists.ts` keeps its delayed messages out of memory, in records of `delay_list_part.ts`. `delay_list_reader.ts` reads and merges them.
- * - At the partition's leader: `leader_queue.ts` runs one queue, with `queue_reads.ts`, `dead_letters.ts` (and `letter_*.ts`) and `pending_messages.ts`;
- *   `partition_queues.ts` writes the records; `leader_queues.ts` has all partitions of the node.
- *   `pending_message_memory.ts` bounds their jobs in memory, and `span_memory.ts` their gaps and ended leases.
- * - At any node: `queues.ts` is what clients call. `queue_messages.ts` is what it asks the leaders.
- *   `forwarded_takes.ts` cancels takes whose reply is lost.
- *   `member_isolation.ts` keeps a last attempt alone in a share group's member.
- * - `queue_start.ts` finds where a new queue begins, and `queue_seek.ts` where a seek moves it.
- * - `pending_dead_letters.ts` lists dead letters, and `redrive.ts` sends them back.
- * - `control_headers.ts` parses the headers that change what a queue does.
- * - `queue_settings.ts` has the settings, `queue_reports.ts` the sums, `queue_metrics.ts` a node's part of them.
+ * - API, on any node: `queues.ts`. It calls partition leaders through `queue_rpc.ts` and `forwarded_takes.ts`, with the
+ *   types in `queue_messages.ts`. `member_isolation.ts` isolates last attempts in share group members.
+ * - Leader side: `leader_queues.ts` covers the node, `partition_queues.ts` one partition, and `leader_queue.ts` one
+ *   queue in it. `queue_reads.ts` reads messages, and `gap_scanner.ts` finds offsets without messages.
+ * - State machine: `queue_state.ts`, with `delivery.ts` (delivery sizes) and `ended_leases.ts` (late acknowledgements).
+ * - Persistence: `queue_record.ts` encodes state records, and `record_chain.ts` decides when to write a snapshot.
+ * - Delayed messages: `delay_list*.ts` keep them in the log. `control_headers.ts` parses `deliver-after`.
+ * - Dead letters: `dead_letter*.ts` write them, `pending_dead_letters.ts` lists them, and `redrive.ts` redrives them.
+ * - Memory limits: `pending_message_memory.ts` and `span_memory.ts`.
+ * - Administration: `queue_start.ts`, `queue_seek.ts`, `queue_settings.ts`, `queue_reports.ts`, `queue_metrics.ts`
+ *   and `pending_messages.ts`.
  *
- * Uses `partitions/`, `replication/`, `metadata/` and `messages/`.
+ * Uses `metadata`, `partitions`, `quotas`, `records`, `replication` and `rpc`.
  *
  * @module
  */

@@ -1,8 +1,9 @@
 /**
- * The queues of a partition that this node leads: their state in memory, and the records that make it durable.
+ * The queues of one partition that this node leads: their in-memory state, and the state records that persist it.
  *
- * Memory is always ahead of the log, and a record has all that has changed. After a record is lost, the next one is a
- * snapshot. ⛔ Memory holds only while this node epoch leads one segment after the other, and none of them has lost anything.
+ * Memory is always ahead of the log, and each record contains all changes since the previous one. After a failed write,
+ * the next record is a snapshot. ⛔ The in-memory state is valid only while this node epoch leads consecutive segments
+ * and none of them has possible data loss.
  *
  * @module
  */
@@ -30,7 +31,7 @@ import { LOST_QUEUES, type OpenSegment, type RecordLocation } from "../../replic
 import type { DeadLetterParts } from "./dead_letters.ts";
 import type { ScanLimiter } from "./gap_scanner.ts";
 import type { PendingMessageMemory } from "./pending_message_memory.ts";
-import type { NodeLists } from "./delay_list_reader.ts";
+import type { DelayListCache } from "./delay_list_reader.ts";
 import { LeaderQueue } from "./leader_queue.ts";
 import type { QueueReads } from "./queue_reads.ts";
 import { decodeQueues } from "./queue_record.ts";
@@ -40,58 +41,58 @@ import { QueueState } from "./queue_state.ts";
 import type { CurrentTime, StoredList } from "./queue_types.ts";
 import { RECORD_OVERHEAD_BYTES, RecordChain } from "./record_chain.ts";
 
-/** After a record that has failed. */
+/** Backoff after a failed write of a state record. */
 const BACKOFF = new Backoff({ minMs: 2, maxMs: 250 });
-/** How long a caller waits for its record, milliseconds. It gets an answer before its own time limit. */
+/** Maximum time that a caller waits for a commit, in milliseconds. It is below the caller's own request timeout. */
 const COMMIT_MS_MAX = 0.8 * REQUEST_TIMEOUT_MS;
 
-/** A delay is longer by how far the nodes' dates differ, up to this, milliseconds. One wrong clock must not delay for a year. */
+/** Maximum clock skew that is added to a delay, in milliseconds. One faulty clock must not add a year. */
 const CLOCK_UNCERTAINTY_MS_MAX = 1000;
 
-/** What the queues of a node share. */
+/** Dependencies that all queues on a node share. */
 export interface QueueParts extends DeadLetterParts {
   readonly random: Random;
   readonly logger: Logger;
-  /** The earlier and the later of this node's date and that of most nodes, milliseconds since 1970. */
+  /** Returns the earlier and the later of local time and cluster time, in milliseconds since the Unix epoch. */
   readonly dates: () => { readonly earliestMs: number; readonly latestMs: number };
   readonly deadLetterJob: BackgroundJob;
   readonly delayJob: BackgroundJob;
   readonly stateJob: BackgroundJob;
   readonly scanJob: BackgroundJob;
   readonly scans: ScanLimiter;
-  readonly lists: NodeLists;
+  readonly lists: DelayListCache;
   readonly pendingMessageMemory: PendingMessageMemory;
   readonly reads: QueueReads;
   readonly settingsOf: (queue: QueueInfo) => QueueSettings;
-  /** So many messages were deleted, or can't be read, and weren't finished. */
+  /** Reports messages that were deleted or became unreadable before they were acknowledged. */
   readonly onLost: (count: number) => void;
-  /** The queue may have something for a worker in this partition. */
+  /** Reports that the queue may have messages available in the partition. */
   readonly onWork: (id: number, partition: string) => void;
 }
 
-/** One per partition whose queues are in use here. */
+/** Owns and persists the state of all queues in one partition. `LeaderQueues` creates it on first use. */
 export class PartitionQueues {
   readonly name: string;
   readonly index: number;
   readonly parts: QueueParts;
-  /** The user who has asked for a change last. It pays for a record in which no queue has changed. */
+  /** The user that requested the last change. It is charged for a state record in which no queue has changed. */
   lastCaller = "";
   readonly #nodeEpoch: string;
   readonly #topicEpoch: number;
-  /** The open segment, as far as memory holds for it. */
+  /** The open segment for which the in-memory state is valid. */
   #segment: number;
   #hasEnded = false;
-  /** By their ids; `null`: the last record wasn't read yet. */
+  /** Queue states by id, or `null` until they are loaded from the log. */
   #states: Map<number, QueueState> | null = null;
   #loading: Promise<void> | null = null;
   #loadedBytes = 0;
   readonly #queues: Map<number, LeaderQueue> = new Map();
   readonly #begun: Set<number> = new Set();
   readonly #opening: Map<number, Promise<LeaderQueue>> = new Map();
-  /** Resolves when the next record is committed; `null`: none is needed. */
+  /** Resolves when the next state record is committed. `null` if there are no unwritten changes. */
   #next: PromiseWithResolvers<void> | null = null;
   #isWriting = false;
-  /** What the log has of the queues, and where its last record is; `null`: the next record is a snapshot. */
+  /** Tracks the persisted state. If `#lastRecord` is `null`, the next record is a snapshot. */
   readonly #chain = new RecordChain();
   #lastRecord: RecordLocation | null = null;
 
@@ -105,7 +106,7 @@ export class PartitionQueues {
     this.#segment = open.number;
   }
 
-  /** Call it at each change of the partition's metadata, or of its queues. Returns false if it has ended by that. */
+  /** Handles a metadata change of the partition or its queues. Returns false if that has closed this instance. */
   follow(): boolean {
     const { metadata: { state }, routes } = this.parts;
     const partition = state.partitions.get(this.name);
@@ -128,9 +129,9 @@ export class PartitionQueues {
   #dropDeleted(): void {
     const { byId, lastId } = this.parts.metadata.state.queues;
     for (const id of this.#states?.keys() ?? []) {
-      // ⛔ After a restart this node's metadata may be older than its log.
+      // ⛔ After a restart, local metadata may be older than the log. A higher id is not a deleted queue.
       if (id > lastId || byId.has(id)) continue;
-      // The last record keeps the segments of its lists.
+      // The last state record pins the segments of the queue's delay lists, so write a new one.
       if (this.#states!.get(id)!.stored.lists.length > 0) this.changed();
       this.#states!.delete(id);
       this.#begun.delete(id);
@@ -139,7 +140,7 @@ export class PartitionQueues {
     }
   }
 
-  /** Nothing more is given out or written. */
+  /** Stops all deliveries and writes. */
   end(): void {
     this.#hasEnded = true;
     for (const queue of this.#queues.values()) queue.end();
@@ -147,10 +148,10 @@ export class PartitionQueues {
     this.#next = null;
   }
 
-  /** The partition has more messages. */
-  grown(): void {
+  /** Called when the partition has new messages. */
+  onNewData(): void {
     for (const [id, queue] of this.#queues) {
-      queue.grown();
+      queue.onNewData();
       this.parts.onWork(id, this.name);
     }
   }
@@ -164,7 +165,7 @@ export class PartitionQueues {
     };
   }
 
-  /** How far this node's date is from that of most nodes, milliseconds. */
+  /** The difference between local time and cluster time, in milliseconds. */
   get skewMs(): number {
     const { earliestMs, latestMs } = this.parts.dates();
     return latestMs - earliestMs;
@@ -172,7 +173,7 @@ export class PartitionQueues {
 
   readonly #clockUncertaintyMs = (): number => Math.min(this.skewMs, CLOCK_UNCERTAINTY_MS_MAX);
 
-  /** ⛔ A closed segment gives out nothing: the next leader may have begun. @throws {NotLeaderError | SegmentClosedError} */
+  /** ⛔ A closed segment must not deliver, because a new leader may exist. @throws {NotLeaderError | SegmentClosedError} */
   mustLead(): OpenSegment {
     const led = this.parts.routes.segments.led(this.name);
     if (this.#hasEnded || led?.number !== this.#segment) throw this.#notLeading();
@@ -180,7 +181,7 @@ export class PartitionQueues {
     return led;
   }
 
-  /** The offsets that can be read now. @throws like {@link mustLead}. */
+  /** Returns the range of readable offsets. @throws like {@link mustLead}. */
   mustFindEndOffsets({ isUncommitted = false } = {}): { first: number; end: number } {
     const { highWatermark, readableEndOffset, lastStableOffset } = this.mustLead();
     const first = logStartOffsetOf(this.parts.routes.partitionNow(this.name)!);
@@ -190,7 +191,7 @@ export class PartitionQueues {
     };
   }
 
-  /** As metadata has it now. Call it while {@link mustLead} holds. */
+  /** The topic's current metadata. Use it only while this node is the leader. */
   get topic(): TopicInfo {
     return this.parts.routes.partitionNow(this.name)!.topic;
   }
@@ -200,12 +201,12 @@ export class PartitionQueues {
     return this.parts.routes.partitionNow(this.name)?.segments[0]?.number ?? 0;
   }
 
-  /** Whether the disks have room for lists. */
+  /** Whether the disks have free space for delay lists. */
   hasDiskSpace(): boolean {
     return this.parts.routes.segments.led(this.name)?.queues.hasDiskSpace ?? true;
   }
 
-  /** Whether the next record brings lists along. */
+  /** Whether the next append includes new delay lists. */
   get hasUnsavedLists(): boolean {
     return this.#lists().some(({ unsaved }) => unsaved !== null);
   }
@@ -217,20 +218,20 @@ export class PartitionQueues {
   }
 
   #notLeading(): NotLeaderError {
-    return new NotLeaderError(`node ${this.parts.routes.nodeId} doesn't lead ${this.name} now`);
+    return new NotLeaderError(`node ${this.parts.routes.nodeId} is not the leader of ${this.name}`);
   }
 
-  /** The queue, if it can be used at once. */
+  /** Returns the queue if it is already open. */
   opened(id: number): LeaderQueue | undefined {
     return this.#queues.get(id);
   }
 
-  /** Whether {@link open} is under way. */
+  /** Whether {@link open} is in progress. */
   isOpening(id: number): boolean {
     return this.#opening.has(id);
   }
 
-  /** Reads the queue's state, or begins it. */
+  /** Opens a queue. Loads its state, or initializes it if there is none. */
   open(info: QueueInfo): Promise<LeaderQueue> {
     const known = this.#queues.get(info.id) ?? this.#opening.get(info.id);
     if (known !== undefined) return Promise.resolve(known);
@@ -239,7 +240,7 @@ export class PartitionQueues {
     return opening;
   }
 
-  /** Commits where the queue starts, and doesn't open it. For a partition without messages. */
+  /** Commits the queue's start offset without opening it. Used for empty partitions. */
   async begin(info: QueueInfo): Promise<void> {
     if (this.#begun.has(info.id)) return;
     await this.#begin(info);
@@ -266,33 +267,35 @@ export class PartitionQueues {
     const start = this.#states!.has(info.id)
       ? 0
       : await startOffsetOf(this, { fromMs, createdMs: info.createdMs });
-    // Another call may have begun the queue meanwhile.
+    // A concurrent call may have initialized the queue.
     const state = this.#states!.get(info.id) ?? QueueState.at(start);
-    // Without a record, the next leader wouldn't count what retention deletes until then.
+    // Write a state record. Without one, the next leader wouldn't count the messages that retention deletes.
     if (fromMs === 0 && !this.#states!.has(info.id)) this.changed();
     this.#states!.set(info.id, state);
-    // ⛔ The next leader would find a later end, and skip what has come in between.
+    // ⛔ Commit the start offset. Otherwise the next leader would pick a later one, and skip the messages in between.
     if (fromMs !== 0) await this.commit();
     return state;
   }
 
-  /** ⛔ Q13. Resolves when a committed record in the open segment names no list of the segments up to this one. */
+  /** ⛔ Q13: resolves when the open segment has a committed state record that references no list up to `lastSegment`. */
   async carryLists(lastSegment: number): Promise<void> {
     if (this.#states === null) await this.#loadOnce();
     for (const [id, { stored }] of [...this.#states!]) {
       if (stored.lists.length === 0 || !this.#states!.has(id)) continue;
       const info = this.parts.metadata.state.queues.byId.get(id);
-      if (info === undefined) throw new UnavailableError(`a queue of ${this.name} is unknown here`);
+      if (info === undefined) {
+        throw new UnavailableError(`queue ${id} of ${this.name} is not in local metadata yet`);
+      }
       await (await this.open(info)).carryLists(lastSegment);
     }
-    // A list may have ended in memory only, or be on its way into the log.
+    // A list may have been removed only in memory, or its write may be in flight.
     await this.commit();
   }
 
-  /** An upper bound of what {@link carryLists} writes, bytes. Infinity: the state is being loaded. */
+  /** Returns an upper bound for the bytes that {@link carryLists} writes, or Infinity while the state is loading. */
   liveBytes(): number {
     if (this.#states === null) {
-      // The next check of compaction asks again. Workers see the error.
+      // Compaction retries on its next check. A load error is reported to workers.
       this.#loadOnce().catch(() => {});
       return Infinity;
     }
@@ -312,19 +315,19 @@ export class PartitionQueues {
     const stored = [...decodeQueues(record, this.now())];
     this.#states = new Map(stored.map(([id, queue]) => [id, new QueueState(queue)]));
     this.#dropDeleted();
-    for (const state of this.#states.values()) this.#rewindIfListIsGone(state);
+    for (const state of this.#states.values()) this.#rewindIfListIsMissing(state);
   }
 
   /**
-   * ⛔ A restore, or the loss of the open segment, can bring back a record whose lists were carried forward and compacted
-   * since. Their messages are still there, so the queue starts again at its oldest unfinished one.
+   * ⛔ A restore, or the loss of the open segment, can revive a state record whose lists have since been rewritten and
+   * compacted away. The messages still exist, so the queue rewinds to its oldest pending message.
    */
-  #rewindIfListIsGone(state: QueueState): void {
+  #rewindIfListIsMissing(state: QueueState): void {
     const partition = this.parts.routes.partitionNow(this.name);
-    const isGone = ({ segment }: StoredList) =>
+    const isMissing = ({ segment }: StoredList) =>
       segment >= this.firstSegment && segmentOf(partition!, segment)?.generation !== 0;
-    if (partition === undefined || !state.stored.lists.some(isGone)) return;
-    this.parts.logger.log("warn", "a queue repeats jobs: its list of delayed messages is gone", {
+    if (partition === undefined || !state.stored.lists.some(isMissing)) return;
+    this.parts.logger.log("warn", "delay list is missing; the queue redelivers messages", {
       partition: this.name,
       offset: state.start,
     });
@@ -332,7 +335,7 @@ export class PartitionQueues {
     this.changed();
   }
 
-  /** ⛔ At the first message, also queues that once began at the end: they would skip all that waits. */
+  /** ⛔ Restarts all queues at the log start offset after their state was lost. `latest` would skip the backlog. */
   #reinitialize(): void {
     const { first } = this.mustFindEndOffsets();
     const queues = this.parts.metadata.state.queues.of(topicOfPartition(this.name));
@@ -340,16 +343,16 @@ export class PartitionQueues {
     this.changed();
   }
 
-  /** Memory has changed: a record follows. It is written again until one is committed. */
+  /** Schedules a state record after an in-memory change. The write is retried until it commits. */
   changed(): void {
     this.#mustWrite();
     if (!this.#isWriting) this.#writeAll();
   }
 
   /**
-   * The same, and resolves when that record is committed.
+   * Like {@link changed}, but resolves when the record is committed.
    *
-   * @throws {NotLeaderError} No record has the change, or ever will.
+   * @throws {NotLeaderError} if the change was not persisted and never will be.
    * @throws {OutcomeUnknownError}
    */
   async commit(): Promise<void> {
@@ -357,12 +360,12 @@ export class PartitionQueues {
     const { promise } = this.#mustWrite();
     this.changed();
     if (await withLimit(this.parts.clock, COMMIT_MS_MAX, promise)) return;
-    throw new OutcomeUnknownError(`the queues of ${this.name} were not stored in time`);
+    throw new OutcomeUnknownError(`timed out persisting the queue state of ${this.name}`);
   }
 
-  /** The segment is about to be closed. ⛔ Without this, each restart would give running jobs to a second worker. */
+  /** Persists leases before the segment closes. ⛔ Otherwise every restart would redeliver in-flight messages. */
   handOver(): void {
-    const changed = [...this.#states?.values() ?? []].filter((state) => state.keepLeases());
+    const changed = [...this.#states?.values() ?? []].filter((state) => state.persistLeases());
     if (changed.length > 0) this.#mustWrite();
     if (this.#next !== null) this.#write().then(() => this.#next && this.changed());
   }
@@ -374,10 +377,10 @@ export class PartitionQueues {
     return this.#next;
   }
 
-  /** One record is in flight, for all that has changed before it. */
+  /** Writes state records until no change is left. At most one is in flight, and it covers all earlier changes. */
   async #writeAll(): Promise<void> {
     this.#isWriting = true;
-    await undefined; // a request may change several things
+    await undefined; // batch all synchronous changes of the current request
     for (let failures = 0; this.#next !== null && !this.#hasEnded;) {
       if (await this.#write()) failures = 0;
       else await sleep(this.parts.clock, BACKOFF.delayMs(++failures, this.parts.random));
@@ -386,14 +389,14 @@ export class PartitionQueues {
     this.parts.stateJob.forget(this.name);
   }
 
-  /** Appends a record before it returns. Resolves with whether it is committed. */
+  /** Starts the append of a state record synchronously. Resolves with whether it was committed. */
   async #write(): Promise<boolean> {
     const waiting = this.#next!;
     this.#next = null;
     try {
       const { number, queues } = this.mustLead(), at = this.now();
       for (const queue of this.#queues.values()) queue.beforeRecord(at);
-      // ⛔ A list and the first record that names it are one append. If that fails, the next one has the list again.
+      // ⛔ A list and the first record that references it are appended atomically. A retry includes the list again.
       const lists = this.#lists(), unsaved = lists.filter((list) => list.unsaved !== null);
       const parts: Uint8Array[] = [];
       for (const list of unsaved) {
@@ -404,7 +407,7 @@ export class PartitionQueues {
       const places = unsaved.map(({ position }) => position);
       const oldest = lists.reduce((least, { segment }) => Math.min(least, segment), number);
       await this.#append(queues, { at, parts, listsFrom: lists.length > 0 ? oldest : null });
-      // `handOver()` may have given them another place meanwhile, which isn't committed yet.
+      // `handOver()` may have written a list again at a new position, which isn't committed yet.
       for (const [index, list] of unsaved.entries()) {
         if (list.segment === number && list.position === places[index]) list.unsaved = null;
       }
@@ -415,7 +418,9 @@ export class PartitionQueues {
       if (!isNotLeading(error)) {
         const reason = (error as Error).message;
         waiting.reject(
-          new OutcomeUnknownError(`the queues of ${this.name} may be stored: ${reason}`),
+          new OutcomeUnknownError(
+            `the queue state of ${this.name} may or may not be persisted: ${reason}`,
+          ),
         );
         if (this.#hasEnded) return false;
         this.parts.stateJob.failed(error, this.name);
@@ -432,7 +437,7 @@ export class PartitionQueues {
     { at, listsFrom, parts }: { at: CurrentTime; parts: Uint8Array[]; listsFrom: number | null },
   ): Promise<void> {
     const place = log.nextLocation(parts.length);
-    // ⛔ QS1. Changes follow only the record from which they differ. A new segment lacks it, and a failed append removes it.
+    // ⛔ QS1: a delta must directly follow its base record. A new segment lacks that, and a failed append removes it.
     const mayContinue = this.#lastRecord !== null && log.isLast(this.#lastRecord);
     this.#lastRecord = null;
     const { bytes, costs, isSnapshot } = this.#chain.next(this.#states!, { at, mayContinue });
@@ -442,17 +447,17 @@ export class PartitionQueues {
     return appended;
   }
 
-  /** ⛔ QS2. Each byte of a record and of its new lists counts toward some user's quota. */
+  /** ⛔ QS2: every byte of a state record and of its new lists is charged to some user's quota. */
   #charge(costs: ReadonlyMap<number, number>): void {
     const { metadata, storageQuotas } = this.parts;
     for (const [id, recordBytes] of costs) {
-      const payer = this.#queues.get(id)?.payer ?? metadata.state.queues.byId.get(id)?.owner ??
+      const quotaOwner = this.#queues.get(id)?.quotaOwner ?? metadata.state.queues.byId.get(id)?.owner ??
         this.lastCaller;
       let bytes = recordBytes;
       for (const { unsaved } of this.#states!.get(id)?.stored.lists ?? []) {
         for (const part of unsaved ?? []) bytes += part.length + RECORD_OVERHEAD_BYTES;
       }
-      storageQuotas.charge(payer, "state", bytes);
+      storageQuotas.charge(quotaOwner, "state", bytes);
     }
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Finds a queue's dead letters for an operator, at any node.
+ * Lists a queue's pending dead letters for an operator. Works on any node.
  *
  * @module
  */
@@ -13,37 +13,37 @@ import { previewOf } from "./pending_messages.ts";
 import type { QueueReport } from "./queue_reports.ts";
 import { isPending } from "./redrive.ts";
 
-/** Maximum number of letters in a page. */
+/** Maximum number of dead letters per page. */
 const PAGE_DEAD_LETTERS_MAX = 50;
-/** Maximum number of reads for a page. A shared topic may have many letters of other queues. */
+/** Maximum number of reads per page. A shared dead-letter topic may contain mostly records of other queues. */
 const PAGE_READS_MAX = 16;
 
-/** A dead letter that was not redriven. */
+/** A dead letter that has not been redriven. */
 export interface PendingDeadLetter extends Omit<FoundDeadLetter, "copy"> {
-  /** The beginning of its value. */
+  /** A prefix of the message value. */
   readonly preview: string | null;
 }
 
-/** A page of them, the oldest first. */
+/** A page of pending dead letters, oldest first. */
 export interface PendingDeadLetters {
-  /** The dead-letter topic; empty: the queue has none. */
+  /** The dead-letter topic, or empty if the queue has none. */
   readonly topic: string;
   readonly letters: readonly PendingDeadLetter[];
-  /** The offset in that topic where the next page begins; `null`: this is the last one. */
+  /** The offset in that topic at which the next page starts, or `null` on the last page. */
   readonly next: number | null;
 }
 
-/** A queue, its dead-letter topic, and the user whose memory the reads count toward. */
+/** A queue, its dead-letter topic, and the user whose memory share is charged for the reads. */
 export interface DeadLetterSearch {
   readonly queue: QueueInfo;
   readonly topic: string;
-  readonly payer: string;
+  readonly quotaOwner: string;
 }
 
-/** Reads one page, from offset `from` of the dead-letter topic on. `report` says which letters are pending. */
+/** Reads one page, starting at offset `from` of the dead-letter topic. `report` determines which ones are pending. */
 export async function listPendingDeadLetters(
   routes: Routes,
-  { from, payer, queue, report, topic }: DeadLetterSearch & { report: QueueReport; from: number },
+  { from, quotaOwner, queue, report, topic }: DeadLetterSearch & { report: QueueReport; from: number },
 ): Promise<PendingDeadLetters> {
   const byPartition = new Map(
     report.partitions.flatMap(({ letters, partition }) =>
@@ -56,21 +56,21 @@ export async function listPendingDeadLetters(
   const letters: PendingDeadLetter[] = [];
   let offset = Math.max(from, oldest, range.first);
   for (let count = 0; count < PAGE_READS_MAX && offset < range.end; count++) {
-    const found = await readDeadLetters(routes, { payer, queue, topic, offset });
-    for (const letter of found.letters) {
-      const known = byPartition.get(letter.partition);
-      if (known === undefined || !isPending(known, letter.deadLetterOffset)) continue;
+    const found = await readDeadLetters(routes, { quotaOwner, queue, topic, offset });
+    for (const deadLetter of found.letters) {
+      const known = byPartition.get(deadLetter.partition);
+      if (known === undefined || !isPending(known, deadLetter.deadLetterOffset)) continue;
       if (letters.length === PAGE_DEAD_LETTERS_MAX) {
-        return { topic, letters, next: letter.deadLetterOffset };
+        return { topic, letters, next: deadLetter.deadLetterOffset };
       }
-      letters.push(letter);
+      letters.push(deadLetter);
     }
     offset = found.end;
   }
   return { topic, letters, next: offset < range.end ? offset : null };
 }
 
-/** Returns the partition of the job whose letter is at this offset; `null`: no letter of the queue is there. */
+/** Returns the source partition of the dead letter at `offset`, or `null` if the queue has no dead letter there. */
 export async function partitionOfDeadLetter(
   routes: Routes,
   search: DeadLetterSearch & { offset: number },
@@ -81,17 +81,17 @@ export async function partitionOfDeadLetter(
   return letters[0]?.partition ?? null;
 }
 
-/** The result has no views of what was read. */
+/** Reads dead letters. The result doesn't reference the read buffers. */
 function readDeadLetters(
   routes: Routes,
-  { payer, queue, ...wanted }: DeadLetterSearch & { offset: number; count?: number },
+  { quotaOwner, queue, ...wanted }: DeadLetterSearch & { offset: number; count?: number },
 ): Promise<{ letters: PendingDeadLetter[]; end: number }> {
   return withDeadLetterMemory(routes, {
-    payer,
+    quotaOwner,
     step: async (reads) => {
       const { end, letters } = await findDeadLetters(reads, { queue, index: null }, wanted);
-      const shown = letters.map(({ copy, ...letter }) => ({
-        ...letter,
+      const shown = letters.map(({ copy, ...deadLetter }) => ({
+        ...deadLetter,
         preview: previewOf(copy?.value ?? null),
       }));
       return { letters: shown, end };
@@ -99,7 +99,7 @@ function readDeadLetters(
   });
 }
 
-/** `null`: the topic doesn't exist. */
+/** Returns the topic's offset range, or `null` if it doesn't exist. */
 async function rangeOf(
   routes: Routes,
   topic: string,

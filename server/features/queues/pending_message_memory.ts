@@ -1,8 +1,8 @@
 /**
- * Bounds the memory of unfinished jobs at a node: those that are taken, due, dying, or delayed outside lists.
+ * Limits a node's memory for pending messages: those that are acquired, due, archiving, or delayed outside delay lists.
  *
- * The bound counts jobs, not runs. A worker can split a run of jobs that it has into single ones, and an acknowledgement
- * is never refused for that. So a take reserves for the worst case.
+ * The limit counts messages, not runs. Acknowledgements can split a run into single messages, and are never rejected
+ * for lack of memory. So acquisition reserves memory for the worst case.
  *
  * @module
  */
@@ -10,13 +10,13 @@
 import { Shares } from "../../quotas/mod.ts";
 import { SpanMemory } from "./span_memory.ts";
 
-/** Memory of a job that is a run of its own, with its lease and its stored image, bytes. */
+/** Memory of a single-message run, including its lease and its persisted image, in bytes. */
 export const PENDING_MESSAGE_BYTES = 200;
 
-/** Part of the memory for gaps, and the same for ended leases. */
+/** Fraction of the memory that is reserved for gaps. Ended leases get the same fraction. */
 const SPANS_FRACTION = 1 / 14;
 
-/** Counts the jobs of a node's queues, and owns the memory for their spans. Each user has a share for its queues. */
+/** Accounts for a node's pending messages and spans, with a fair share per user. `LeaderQueue` calls it. */
 export class PendingMessageMemory {
   readonly gaps: SpanMemory;
   readonly endedLeases: SpanMemory;
@@ -35,14 +35,14 @@ export class PendingMessageMemory {
       this.endedLeases.usedBytes;
   }
 
-  /** The owner's queues have this many more jobs in memory; fewer, if it is negative. */
-  add(owner: string, jobs: number): void {
-    if (jobs !== 0) this.#shares.add(owner, jobs);
+  /** Adds to the number of in-memory messages of the owner's queues. A negative count releases memory. */
+  add(owner: string, messages: number): void {
+    if (messages !== 0) this.#shares.add(owner, messages);
   }
 
   /**
-   * How many more jobs a queue may hold in a partition where it has `held`. ⛔ QS4. A partition without any always gets one, so
-   * that other partitions and queues can't stop it.
+   * Returns how many more messages a queue may hold in a partition where it has `held`. ⛔ QS4: with none, it may always
+   * hold one, so that other partitions and queues can't starve it.
    */
   capacityFor(owner: string, held: number): number {
     return Math.max(this.#shares.capacityFor(owner), held === 0 ? 1 : 0);

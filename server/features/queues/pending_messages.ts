@@ -1,5 +1,5 @@
 /**
- * Single messages of a queue in one partition, for an operator: which aren't finished, and what is in them.
+ * Lists a sample of a queue's pending messages in one partition, with previews, for an operator.
  *
  * @module
  */
@@ -11,18 +11,18 @@ import { readMessages } from "./queue_reads.ts";
 import type { QueueState } from "./queue_state.ts";
 import type { Run } from "./queue_types.ts";
 
-/** Messages of each state that are shown. */
-export const SHOWN_MAX = 10;
-/** How much of a value is shown, bytes. */
+/** Maximum number of messages listed per state. */
+export const LISTED_MAX = 10;
+/** Maximum size of a value preview, in bytes. */
 const PREVIEW_BYTES = 200;
-/** Reads that look for new messages to show. */
+/** Maximum number of reads for new messages to list. */
 const READS_MAX = 4;
 const DECODER = new TextDecoder();
 
 /**
- * Returns the first messages that wait, are delayed, and are taken. Those in lists are left out.
+ * Returns the first waiting, delayed and acquired messages. Messages in delay lists are omitted.
  *
- * New ones become runs for that, so that the operator can decide on them. A worker gets them as before.
+ * New messages are moved into runs, so that the operator can release or reject them. That doesn't affect delivery.
  */
 export async function pendingMessages(
   partition: PartitionQueues,
@@ -31,16 +31,16 @@ export async function pendingMessages(
   const { index, name, parts: { reads, routes } } = partition;
   for (let turn = 0; turn < READS_MAX; turn++) {
     const { next: first } = state.stored, at = partition.now();
-    const count = Math.min(SHOWN_MAX - state.counts(at).due, state.room);
+    const count = Math.min(LISTED_MAX - state.counts(at).due, state.capacity);
     const end = Math.min(partition.mustFindEndOffsets({ isUncommitted }).end, first + count);
     if (end <= first) break;
     const wanted = { first, end, queue, bytesMax: READ_BYTES_MAX, dateMs: at.dateMs };
-    const reading = { ...wanted, aheadEnd: end, hasSome: false, isUncommitted };
-    // ⛔ Records stay inside callbacks here. This function would keep a long message while it waits for the next read.
+    const reading = { ...wanted, aheadEnd: end, hasBatch: false, isUncommitted };
+    // ⛔ Reference records only inside callbacks. A local variable would retain a large message during the next read.
     const isPassed = await reads.read(state, name, reading).then((read) => {
       read.release();
-      if (read.unreadable.length > 0) return false; // a take counts these as lost
-      if (read.invalid.length > 0) return false; // a take reports these
+      if (read.unreadable.length > 0) return false; // a take request counts these as lost
+      if (read.invalid.length > 0) return false; // a take request reports these
       state.pass(read);
       return true;
     });
@@ -52,24 +52,24 @@ export async function pendingMessages(
   const byState = Map.groupBy(state.stored.runs.filter(({ cause }) => cause === null), stateOf);
   const shown = [...byState].flatMap(([state, runs]) =>
     runs.values().flatMap(function* ({ attempts, dateMs, end, first, lease }) {
-      const job = { partition: index, state, attempts, worker: lease?.worker ?? null };
+      const entry = { partition: index, state, attempts, worker: lease?.worker ?? null };
       const dueMs = state === "delayed" ? dateMs : null;
-      for (let offset = first; offset < end; offset++) yield { ...job, offset, dueMs };
-    }).take(SHOWN_MAX).toArray()
+      for (let offset = first; offset < end; offset++) yield { ...entry, offset, dueMs };
+    }).take(LISTED_MAX).toArray()
   );
-  const jobs: PendingMessage[] = [];
-  for (const job of shown) {
-    const { offset } = job;
+  const listed: PendingMessage[] = [];
+  for (const entry of shown) {
+    const { offset } = entry;
     if (offset < partition.mustFindEndOffsets().first) continue;
     await readMessages(routes, name, { offset, count: 1 }).then(({ messages: [message] }) => {
-      if (message?.offset !== offset) return; // compaction has replaced it
-      jobs.push({ ...job, timestampMs: message.timestampMs, preview: previewOf(message.value) });
+      if (message?.offset !== offset) return; // compaction has removed the message
+      listed.push({ ...entry, timestampMs: message.timestampMs, preview: previewOf(message.value) });
     });
   }
-  return jobs;
+  return listed;
 }
 
-/** The beginning of a value, as text. */
+/** Returns a prefix of the value, decoded as UTF-8. */
 export function previewOf(value: Uint8Array | null): string | null {
   return value && DECODER.decode(value.subarray(0, PREVIEW_BYTES));
 }

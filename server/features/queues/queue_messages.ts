@@ -1,130 +1,130 @@
 /**
- * The requests and responses of `queue_rpc.ts` and `forwarded_takes.ts`. A queue is named by its id.
+ * The request and response types of `queue_rpc.ts` and `forwarded_takes.ts`. They identify a queue by its id.
  *
  * @module
  */
 
 import type { StoredRecords } from "../../records/mod.ts";
 import type { Delivery } from "./delivery.ts";
-import type { AcquiredSpan, Letters } from "./queue_state.ts";
+import type { AcquiredSpan, DeadLetterRange } from "./queue_state.ts";
 import type { Lease } from "./queue_types.ts";
 
-/** What a worker asks for. */
-export interface Wanted
+/** The parameters of a worker's take request. */
+export interface AcquireRequest
   extends
     Readonly<Delivery>,
     Pick<Lease, "holder" | "isPortable" | "session" | "takeId" | "worker"> {
-  /** `null`: as the queue's settings say. */
+  /** The lease duration, or `null` for the queue's setting. */
   readonly leaseMs: number | null;
-  /** The worker holds jobs of other deliveries, so it gets none that must be alone. */
+  /** Whether the worker holds messages from other deliveries. If so, it receives none that must be delivered alone. */
   readonly isBusy?: boolean | undefined;
-  /** If the leader is this node, it may lend its memory then. This gets a function that must be called to give it back. */
+  /** Lets the caller borrow the read buffer if the leader is local. The caller must call `release` to return it. */
   readonly onBorrowed?: ((release: () => void) => void) | undefined;
 }
 
-/** Whole batches as they are stored. The worker has only the messages of `spans`. */
+/** Complete stored batches. Only the messages in `spans` are acquired. */
 export interface AcquiredMessages extends StoredRecords {
-  /** Further ones, which come before those. See {@link Wanted.onBorrowed}. */
+  /** Borrowed batches that precede `bytes`. See {@link AcquireRequest.onBorrowed}. */
   readonly lent?: StoredRecords | undefined;
   readonly partition: number;
   readonly leaderEpoch: number;
   readonly spans: readonly AcquiredSpan[];
-  /** What they count for `bytesMax`. */
+  /** The size that counts toward the request's `bytesMax`. */
   readonly sizeBytes: number;
-  /** Maximum number of jobs in the whole delivery that has these. */
+  /** Maximum number of messages in the entire delivery that contains these. */
   readonly deliveryMax: number;
-  /** Its job must be alone, and the attempt before ended without an acknowledgement, as far as this leader knows. */
+  /** Whether the message must be delivered alone and, as far as this leader has seen, its previous lease expired. */
   readonly isAfterExpiry: boolean;
 }
 
-/** Asks a node for messages of the partitions that it leads. */
-export interface TakeHere extends Wanted {
+/** A take request for the partitions that one node leads. */
+export interface LocalTakeRequest extends AcquireRequest {
   readonly id: number;
-  /** The caller: see `LeaderQueue.payer`. */
-  readonly payer: string;
-  /** `null`: any. */
+  /** The requesting user. See `LeaderQueue.payer`. */
+  readonly quotaOwner: string;
+  /** The partition indexes, or `null` for all. */
   readonly partitions: readonly number[] | null;
 }
 
-/** What that node has. */
+/** One node's response to a take request. */
 export interface LocallyAcquired {
   readonly taken: readonly AcquiredMessages[];
-  /** Changes when there may be more. */
+  /** Changes when more messages may be available. */
   readonly version: number;
-  /** It hasn't looked everywhere: ask again. */
-  readonly isCut: boolean;
-  /** It has stopped at a job that a busy worker doesn't get. See {@link Wanted.isBusy}. */
+  /** Whether the node stopped before it had checked everything, so that the caller should retry. */
+  readonly isPartial: boolean;
+  /** Whether the node stopped at a message that a busy worker must not receive. See {@link AcquireRequest.isBusy}. */
   readonly isDeferred: boolean;
-  /** Why a partition can't give out anything now. */
+  /** The error of a partition that currently can't deliver, or `null`. */
   readonly problem: string | null;
 }
 
-/** What happened to the dead letters that were to be sent back. */
+/** The result of redriving a queue's dead letters. */
 export interface RedriveResult {
-  /** Their messages wait again. */
+  /** Number of messages that are available again. */
   readonly sent: number;
-  /** Neither the topic nor a letter has the message any more. */
+  /** Number of messages that exist neither in the topic nor as a copy in their dead letter. */
   readonly deleted: number;
-  /** They need another call. */
+  /** Number of dead letters that remain for another call. */
   readonly left: number;
 }
 
-/** What happened to one dead letter. `deleted`: see {@link RedriveResult}. `unknown`: it isn't a pending letter of the queue. */
+/** The result of redriving one dead letter. `deleted`: see {@link RedriveResult}. `unknown`: it is not pending. */
 export type RedriveOutcome = "done" | "deleted" | "unknown";
 
-/** A message that isn't finished. */
+/** A message that has not been accepted or dead-lettered yet. */
 export interface PendingMessage {
   readonly partition: number;
   readonly offset: number;
   readonly state: "waiting" | "delayed" | "taken";
-  /** Attempts that have ended. */
+  /** Number of completed delivery attempts. */
   readonly attempts: number;
-  /** When a delayed one is due, milliseconds since 1970. */
+  /** Due time of a delayed message, in milliseconds since the Unix epoch. */
   readonly dueMs: number | null;
-  /** Who has a taken one. */
+  /** The worker that has acquired the message, if any. */
   readonly worker: string | null;
   readonly timestampMs: number;
-  /** The beginning of its value. */
+  /** A prefix of the message value. */
   readonly preview: string | null;
 }
 
-/** The queue and partition that a change is for. */
+/** The queue and partition that a change applies to. */
 export interface QueueTarget {
   readonly id: number;
   readonly partition: string;
-  /** The caller: see `LeaderQueue.payer`. */
-  readonly payer: string;
+  /** The requesting user. See `LeaderQueue.payer`. */
+  readonly quotaOwner: string;
 }
 
-/** The numbers of a queue. They count jobs, not offsets: see `gap_scanner.ts`. */
+/** The statistics of a queue. They count messages, not offsets (`gap_scanner.ts`). */
 export interface QueueNumbers {
-  /** Messages that a worker could get now. */
+  /** Number of messages that are available for delivery. */
   readonly waiting: number;
   readonly taken: number;
   readonly delayed: number;
-  /** Dead messages whose letters aren't written yet. */
+  /** Number of archiving messages, whose dead letters aren't written yet. */
   readonly dying: number;
-  /** Dead letters that weren't sent back. */
+  /** Number of dead letters that have not been redriven. */
   readonly deadLetters: number;
-  /** These three are totals: see `StoredQueue`. */
+  /** `retried`, `dead` and `lost` are cumulative. See `StoredQueue`. */
   readonly retried: number;
   readonly dead: number;
   readonly lost: number;
-  /** The time of the first waiting message, milliseconds since 1970. */
+  /** Timestamp of the first available message, in milliseconds since the Unix epoch. */
   readonly oldestMs: number | null;
-  /** So many messages are delayed or dying that no new ones are given out. */
+  /** Whether delivery of new messages has stopped because too many are delayed or archiving. */
   readonly isFull: boolean;
-  /** Why dead letters can't be written, or delayed messages will be late or lost. */
+  /** A problem that blocks dead letters, or makes delayed messages late or lost. `null` if there is none. */
   readonly problem: string | null;
   readonly workers: readonly { readonly worker: string; readonly taken: number }[];
 }
 
-/** A queue in one partition. */
+/** The statistics of a queue in one partition. */
 export interface PartitionQueueReport extends QueueNumbers {
   readonly id: number;
   readonly partition: number;
-  /** All messages before this offset are finished. */
+  /** The queue's start offset. No message before it is pending. */
   readonly start: number;
   readonly end: number;
-  readonly letters: readonly Letters[];
+  readonly letters: readonly DeadLetterRange[];
 }

@@ -1,5 +1,5 @@
 /**
- * The queues of the partitions that a node leads, for monitoring. The sum over all nodes is the whole.
+ * Queue metrics for the partitions that this node leads. Sum them over all nodes for a queue's totals.
  *
  * @module
  */
@@ -19,50 +19,50 @@ import type { LeaderQueues } from "./leader_queues.ts";
 import { DELAYED_MAX } from "./delay_lists.ts";
 import { queueReport } from "./queue_reports.ts";
 
-/** Queues are looked at no more often, and whoever asks waits no longer for it, milliseconds. */
+/** Cache lifetime of the statistics, and maximum time that a caller waits for a refresh, in milliseconds. */
 const AGE_MS_MAX = 5000;
 const WAIT_MS_MAX = 200;
-/** Queues in the metrics: those that are blocked or near a limit, then those with most waiting messages. */
+/** Maximum number of queues in the metrics. Blocked and nearly full queues come first, then the largest backlogs. */
 const ROWS_MAX = 1000;
 
-/** A queue, in the partitions that one node leads. */
+/** The statistics of a queue in the partitions that one node leads. */
 export interface QueueRow {
   queue: string;
   topic: string;
   waiting: number;
   taken: number;
   delayed: number;
-  /** The most delayed messages in one partition. */
-  delayedMost: number;
-  /** Attempts that have failed and were repeated, since the queue began. */
+  /** The largest number of delayed messages in any one partition. */
+  delayedMax: number;
+  /** Number of redeliveries since the queue was created. */
   retried: number;
-  /** Workers that have messages; at most 100 are counted. */
+  /** Number of workers that hold leases, up to 100. */
   workers: number;
   deadLetters: number;
-  /** The age of the first waiting message; 0: none waits. */
+  /** Age of the first available message, or 0 if there is none. */
   oldestMs: number;
-  /** So many messages are delayed that it gives out no newer ones. */
+  /** Whether delivery of new messages has stopped because too many are delayed. */
   isFull: boolean;
-  /** Why dead letters can't be written, or delayed messages will be late or lost. */
+  /** A problem that blocks dead letters, or makes delayed messages late or lost. `null` if there is none. */
   problem: string | null;
 }
 
-/** What the numbers come from. */
+/** Dependencies of {@link QueueMeter}. */
 export interface QueueMeterParts {
   readonly clock: Clock;
   readonly metadata: Pick<Metadata, "state">;
   readonly led: Pick<LeaderQueues, "lost" | "report">;
 }
 
-/** Caches the numbers of the queues, for the metrics and the node's status. */
+/** Caches the queue statistics. The metrics and the node's status report read it. */
 export class QueueMeter {
   readonly #parts: QueueMeterParts;
   #known = { rows: [] as QueueRow[], atMs: -Infinity };
-  #looking: Promise<void> | null = null;
+  #refreshing: Promise<void> | null = null;
   readonly metrics: Metrics = [
     defineMetrics({
       walrus_queue_lost_messages_total: counter(
-        "Messages that were deleted before a queue had finished them.",
+        "Messages that were deleted before they were acknowledged.",
         () => this.#parts.led.lost,
       ),
     }),
@@ -72,7 +72,7 @@ export class QueueMeter {
       walrus_queue_delayed_messages: gauge("Messages that are not due yet.", (row) => row.delayed),
       walrus_queue_workers: gauge("Workers that hold leases, up to 100.", (row) => row.workers),
       walrus_queue_redeliveries: gauge(
-        "Redeliveries since the queue was created. The count moves with a partition's leader: sum all nodes.",
+        "Redeliveries since the queue was created. The count moves with partition leadership, so sum over all nodes.",
         (row) => row.retried,
       ),
       walrus_queue_dead_letter_messages: gauge(
@@ -90,14 +90,14 @@ export class QueueMeter {
     }),
     {
       limit: "delayed_messages",
-      what: "delayed messages of one queue and partition",
+      what: "delayed messages per queue and partition",
       advice:
-        "At the limit the queue delivers no newer messages until some are due. Add partitions",
+        "At the limit, the queue delivers no newer messages until some are due. Add partitions",
       max: DELAYED_MAX,
       use: async () =>
         highestUse(
-          (await this.now()).map(({ delayedMost, queue, topic }) => ({
-            used: delayedMost,
+          (await this.now()).map(({ delayedMax, queue, topic }) => ({
+            used: delayedMax,
             by: { topic, queue },
           })),
         ),
@@ -108,18 +108,18 @@ export class QueueMeter {
     this.#parts = parts;
   }
 
-  /** Never rejects. */
+  /** Returns the cached statistics, and refreshes them if they are stale. Never rejects. */
   async now(): Promise<readonly QueueRow[]> {
     const { clock, metadata } = this.#parts;
     if (metadata.state.queues.byId.size === 0) return [];
     if (clock.nowMs() - this.#known.atMs > AGE_MS_MAX) {
-      this.#looking ??= this.#look().finally(() => this.#looking = null);
-      await withLimit(clock, WAIT_MS_MAX, this.#looking);
+      this.#refreshing ??= this.#refresh().finally(() => this.#refreshing = null);
+      await withLimit(clock, WAIT_MS_MAX, this.#refreshing);
     }
     return this.#known.rows;
   }
 
-  async #look(): Promise<void> {
+  async #refresh(): Promise<void> {
     const { clock, led, metadata } = this.#parts;
     const byId = new Map(metadata.state.queues.byId);
     const all = Map.groupBy(await led.report([...byId.keys()]), ({ id }) => id);
@@ -131,7 +131,7 @@ export class QueueMeter {
         waiting: report.waiting,
         taken: report.taken,
         delayed: report.delayed,
-        delayedMost: reports.reduce((most, { delayed }) => Math.max(most, delayed), 0),
+        delayedMax: reports.reduce((most, { delayed }) => Math.max(most, delayed), 0),
         retried: report.retried,
         workers: report.workers.length,
         deadLetters: report.deadLetters + report.dying,
@@ -150,5 +150,5 @@ function isBlocked({ isFull, problem }: QueueRow): boolean {
 }
 
 function urgencyOf(row: QueueRow): number {
-  return Number(isBlocked(row) || row.delayedMost > DELAYED_MAX / 2);
+  return Number(isBlocked(row) || row.delayedMax > DELAYED_MAX / 2);
 }

@@ -1,5 +1,5 @@
 /**
- * Reads the messages that a queue gives out, and finds out which of them must wait.
+ * Reads the messages that a queue delivers, and determines which of them are delayed.
  *
  * @module
  */
@@ -15,103 +15,104 @@ import {
   type Message,
   MessageReader,
   RecordBatchError,
+  SERVER_EPOCH,
   type StoredRecords,
 } from "../../records/mod.ts";
 import { BUFFER_BYTES, fetchPastHoles, type RangeKind, type Routes } from "../../partitions/mod.ts";
-import type { Wanted } from "./queue_messages.ts";
+import type { AcquireRequest } from "./queue_messages.ts";
 import type { FoundMessages } from "./queue_state.ts";
 import type { Span } from "./queue_types.ts";
-import { deliverAfterIn, isForOtherQueue, SERVER_EPOCH } from "./control_headers.ts";
+import { deliverAfterIn, isForOtherQueue } from "./control_headers.ts";
 
-/** The due date of a message whose `deliver-after` is invalid: the end of the year 9999. */
+/** The due time of a message whose `deliver-after` is invalid: the end of the year 9999. */
 export const HELD_DATE_MS = 253_402_300_799_000;
 
-/** A read of a long message leaves no rest, in bytes. */
+/** Maximum size of a read whose remainder is cached, in bytes. */
 const REMAINDER_BYTES_MAX = 2 * READ_BYTES_MAX;
-/** A rest is used for this time after its read, in milliseconds. Compaction may have removed its messages since. */
+/** Maximum age of a cached remainder, in milliseconds. Compaction may remove its messages. */
 const REMAINDER_AGE_MS_MAX = 2000;
-/** Reads of which workers may have parts, at most. A client that takes no answer keeps a megabyte for each. */
+/** Maximum number of borrowed read buffers. A client that doesn't read its responses pins a megabyte for each. */
 const BORROWED_MAX = 16;
-/** Less is copied, bytes. */
+/** Minimum size to borrow, in bytes. Smaller results are copied. */
 const BORROWED_BYTES_MIN = 64 * 1024;
-/** What is read for each wanted message, bytes. Longer messages take several reads. */
-const USUAL_BYTES = 4096;
-/** A shorter batch is copied faster than it is cut, bytes. */
-const LONG_BATCH_BYTES = 32 * 1024;
-/** More than a record needs besides its batch. */
+/** Bytes to read per requested message. Larger messages need several reads. */
+const MESSAGE_BYTES_ESTIMATE = 4096;
+/** Minimum size of a batch to filter, in bytes. A smaller batch is faster to copy in full. */
+const LARGE_BATCH_BYTES = 32 * 1024;
+/** Upper bound for the size of a log record, excluding its batch. */
 const RECORD_HEADROOM_BYTES = 32;
 
 const NOTHING_LOST: readonly Span[] = [];
 
-/** A span of the log, with all messages in it. */
+/** A range of the log, with all of its messages. */
 export interface ReadSpan extends Span, StoredRecords {
   readonly messages: FoundMessages[];
-  /** Messages in it that no reader can unpack, or that a restore has lost. */
+  /** Messages that can't be decompressed, or that were lost in a restore. */
   readonly unreadable: readonly Span[];
-  /** The size of its messages, unpacked. */
+  /** The uncompressed size of the messages. */
   readonly sizeBytes: number;
-  /** Messages in it whose `deliver-after` is invalid. They are due at {@link HELD_DATE_MS}. */
+  /** Messages with an invalid `deliver-after`. Their due time is {@link HELD_DATE_MS}. */
   readonly invalid: readonly { readonly offset: number; readonly problem: string }[];
   readonly leaderEpoch: number;
   /**
-   * Hands over the records of a span except the last one, which the next worker may need too. They may be changed, and are
-   * valid until the function that `onBorrowed` gets is called. `undefined`: copy them.
+   * Returns a span's records without copying, except the last one, which the next worker may also need. The caller may
+   * modify them until it calls `release`. Returns `undefined` if the caller must copy the records instead.
    */
   readonly lend: (
     span: Span,
     onBorrowed: (release: () => void) => void,
   ) => BorrowedRecords | undefined;
-  /** The bytes are invalid after this. */
+  /** Releases the read buffer. The bytes are invalid afterwards. */
   readonly release: () => void;
 }
 
-/** `end`: the offset after them. */
+/** Borrowed records. `end` is the offset after the last one. */
 interface BorrowedRecords extends StoredRecords {
   readonly end: number;
 }
 
-type RequestedSpan = Span & Pick<Wanted, "bytesMax"> & {
-  /** The delivery has a batch already, so no further one may exceed `bytesMax`. */
-  readonly hasSome: boolean;
+type RequestedSpan = Span & Pick<AcquireRequest, "bytesMax"> & {
+  /** Whether the delivery already has a batch. If so, no further batch may exceed `bytesMax`. */
+  readonly hasBatch: boolean;
   readonly dateMs: number;
   /** The queue's name. */
   readonly queue: string;
   readonly isUncommitted: boolean;
 };
 
-/** The buffer of a read. Its users are the rest, and each part that is lent. */
-interface Memory {
+/** A reference-counted read buffer. The remainder and each borrowed slice hold one reference. */
+interface SharedBuffer {
   users: number;
   lent: number;
   readonly release: () => void;
 }
 
-/** What is left of a read. */
-interface Rest extends StoredRecords {
+/** The unconsumed part of a read. */
+interface Remainder extends StoredRecords {
   readonly leaderEpoch: number;
-  readonly memory: Memory;
+  readonly memory: SharedBuffer;
   readonly isUncommitted: boolean;
-  /** When it was read, by the steady clock. */
+  /** Time of the read, on the monotonic clock. */
   readonly readMs: number;
 }
 
-/** By their queue. ⛔ A read takes its rest out of the cache, so that no eviction frees it meanwhile. */
-const QUEUE_REMAINDERS: RangeKind<Rest> = {
+/** Remainders, keyed by queue. ⛔ A read removes its remainder from the cache, so that eviction can't free it in use. */
+const QUEUE_REMAINDERS: RangeKind<Remainder> = {
   isRemote: false,
   expiryMs: 1000,
   sizeOf: ({ bytes }) => bytes.buffer.byteLength,
-  free: ({ memory }) => leave(memory),
+  free: ({ memory }) => releaseBuffer(memory),
 };
 
 /**
- * The reads of a node's queues. A read of the log costs as much as hundreds of messages, and a worker may want only one. So
- * new messages are read ahead, and the next worker gets the rest from the read cache. If that has no space, a queue reads
- * only what a worker wants.
+ * Reads the log for all queues on a node. One read costs as much as delivering hundreds of messages, and a worker may
+ * request only one. So it reads ahead, and serves the next worker from the remainder in the read cache. If the cache is
+ * full, it reads only the requested messages.
  */
 export class QueueReads {
   readonly #routes: Routes;
   readonly #clock: Clock;
-  /** Reads of which parts are lent. */
+  /** Number of read buffers with borrowed slices. */
   #lent = 0;
 
   constructor({ clock, routes }: { clock: Clock; routes: Routes }) {
@@ -120,10 +121,10 @@ export class QueueReads {
   }
 
   /**
-   * Reads from the beginning of `wanted`, which is before the queue's end. It may end earlier.
+   * Reads a prefix of the requested span, which must start before the end of the queue.
    *
-   * @param queue Stands for one queue in this partition, for as long as this node leads it.
-   * @param wanted `aheadEnd`: the queue will want all up to there.
+   * @param queue The cache key. It identifies one queue in this partition while this node is the leader.
+   * @param wanted `aheadEnd` is the end offset for read-ahead.
    */
   async read(
     queue: object,
@@ -131,13 +132,13 @@ export class QueueReads {
     wanted: RequestedSpan & { aheadEnd: number },
   ): Promise<ReadSpan> {
     const { aheadEnd, bytesMax, end, first, isUncommitted } = wanted;
-    const { cache, unpacking } = this.#routes;
-    let rest = this.#remainderAt(queue, wanted), lost = NOTHING_LOST;
-    const isAhead = rest !== null ||
+    const { cache, decompression } = this.#routes;
+    let remainder = this.#remainderAt(queue, wanted), lost = NOTHING_LOST;
+    const isAhead = remainder !== null ||
       (aheadEnd > end &&
         cache.makeSpace(QUEUE_REMAINDERS, { bytes: BUFFER_BYTES, priority: "prefetch" }));
-    if (rest === null) {
-      const maxBytes = isAhead ? READ_BYTES_MAX : Math.min(bytesMax, (end - first) * USUAL_BYTES);
+    if (remainder === null) {
+      const maxBytes = isAhead ? READ_BYTES_MAX : Math.min(bytesMax, (end - first) * MESSAGE_BYTES_ESTIMATE);
       const spec = {
         offset: first,
         count: (isAhead ? aheadEnd : end) - first,
@@ -147,7 +148,7 @@ export class QueueReads {
       const found = await fetchPastHoles(this.#routes, partition, spec);
       lost = found.lost ?? NOTHING_LOST;
       const { bytes, firstOffset = first, leaderEpoch = 0, release = () => {} } = found;
-      rest = {
+      remainder = {
         bytes,
         firstOffset,
         leaderEpoch,
@@ -156,11 +157,11 @@ export class QueueReads {
         readMs: this.#clock.nowMs(),
       };
     }
-    const { bytes, firstOffset, leaderEpoch, memory } = rest;
-    if (unpacking.mustWait(bytes.length)) await unpacking.next();
-    const isLong = bytes.length > REMAINDER_BYTES_MAX;
-    let left = rest;
-    const span = spanOf(fitting(rest, wanted), wanted, unpacking);
+    const { bytes, firstOffset, leaderEpoch, memory } = remainder;
+    if (decompression.mustWait(bytes.length)) await decompression.next();
+    const isLarge = bytes.length > REMAINDER_BYTES_MAX;
+    let left = remainder;
+    const span = spanOf(fitting(remainder, wanted), wanted, decompression);
     return {
       bytes,
       firstOffset,
@@ -172,76 +173,76 @@ export class QueueReads {
       sizeBytes: span.sizeBytes,
       invalid: span.invalid,
       lend: (span, onBorrowed) => {
-        const { last, lastOffset, start, startOffset } = placesOf(left, span);
+        const { last, lastOffset, start, startOffset } = boundsOf(left, span);
         if (last - start < BORROWED_BYTES_MIN || !this.#lend(memory, onBorrowed)) return undefined;
-        // ⛔ The worker's session writes into them, so nobody may find them in the rest.
+        // ⛔ The worker's session modifies the borrowed records, so remove them from the remainder.
         left = { ...left, bytes: bytes.subarray(last), firstOffset: lastOffset };
         return { bytes: bytes.subarray(start, last), firstOffset: startOffset, end: lastOffset };
       },
-      // A rest doesn't know what was lost in it.
+      // Don't cache a read with holes, because a remainder doesn't record them.
       release: () =>
-        isAhead && lost.length === 0 && !isLong
+        isAhead && lost.length === 0 && !isLarge
           ? void cache.put(QUEUE_REMAINDERS, { key: queue, value: left, priority: "prefetch" })
-          : leave(memory),
+          : releaseBuffer(memory),
     };
   }
 
-  #lend(memory: Memory, onBorrowed: (release: () => void) => void): boolean {
+  #lend(memory: SharedBuffer, onBorrowed: (release: () => void) => void): boolean {
     if (memory.lent === 0 && this.#lent === BORROWED_MAX) return false;
     memory.users++;
     if (memory.lent++ === 0) this.#lent++;
     onBorrowed(() => {
       if (--memory.lent === 0) this.#lent--;
-      leave(memory);
+      releaseBuffer(memory);
     });
     return true;
   }
 
-  /** Takes the queue's rest out, from the record with the first wanted offset on. `null`: it doesn't have that. */
-  #remainderAt(queue: object, { first: offset, isUncommitted }: RequestedSpan): Rest | null {
+  /** Removes the queue's cached remainder, and returns it from the first requested offset. `null` on a cache miss. */
+  #remainderAt(queue: object, { first: offset, isUncommitted }: RequestedSpan): Remainder | null {
     const { cache } = this.#routes,
       cached = cache.find(QUEUE_REMAINDERS, queue),
-      rest = cached?.value;
-    if (!cached || rest?.isUncommitted !== isUncommitted || offset < rest.firstOffset) return null;
-    const reader = new RecordReader(rest.bytes);
-    const isFresh = this.#clock.nowMs() - rest.readMs < REMAINDER_AGE_MS_MAX;
-    for (let { firstOffset } = rest; isFresh && reader.next(); firstOffset += reader.offsets) {
+      remainder = cached?.value;
+    if (!cached || remainder?.isUncommitted !== isUncommitted || offset < remainder.firstOffset) return null;
+    const reader = new RecordReader(remainder.bytes);
+    const isFresh = this.#clock.nowMs() - remainder.readMs < REMAINDER_AGE_MS_MAX;
+    for (let { firstOffset } = remainder; isFresh && reader.next(); firstOffset += reader.offsets) {
       if (firstOffset + reader.offsets <= offset) continue;
       cache.take(cached);
-      return { ...rest, bytes: rest.bytes.subarray(reader.recordStart), firstOffset };
+      return { ...remainder, bytes: remainder.bytes.subarray(reader.recordStart), firstOffset };
     }
-    cache.remove(cached); // the next read can use its memory
+    cache.remove(cached); // free its memory for the next read
     return null;
   }
 }
 
-function leave(memory: Memory): void {
+function releaseBuffer(memory: SharedBuffer): void {
   if (--memory.users === 0) memory.release();
 }
 
-/** The first records, as far as they fit. */
+/** Returns the leading records that fit into `bytesMax`. */
 function fitting(
   { bytes, firstOffset }: StoredRecords,
-  { bytesMax, hasSome }: RequestedSpan,
+  { bytesMax, hasBatch }: RequestedSpan,
 ): StoredRecords {
   if (bytes.length <= bytesMax) return { bytes, firstOffset };
   const reader = new RecordReader(bytes);
   let end = 0;
-  while (reader.next() && (reader.end <= bytesMax || (end === 0 && !hasSome))) end = reader.end;
+  while (reader.next() && (reader.end <= bytesMax || (end === 0 && !hasBatch))) end = reader.end;
   return { bytes: bytes.subarray(0, end), firstOffset };
 }
 
 function spanOf(
   records: StoredRecords,
   wanted: RequestedSpan,
-  unpacking: DecompressionBudget,
+  decompression: DecompressionBudget,
 ): Pick<ReadSpan, "end" | "first" | "invalid" | "messages" | "sizeBytes" | "unreadable"> {
   const { bytesMax: maxBytes, first: offset } = wanted;
   const messages: { first: number; end: number; dateMs: number }[] = [];
   const unreadable: Span[] = [];
   const onUnreadable = (count: number, first: number) =>
     unreadable.push({ first, end: first + count });
-  const reader = new MessageReader(records, { offset, onUnreadable, unpacking });
+  const reader = new MessageReader(records, { offset, onUnreadable, decompression });
   const invalid: { offset: number; problem: string }[] = [];
   let sizeBytes = 0, end: number | null = null;
   let last: (typeof messages)[number] | undefined;
@@ -271,8 +272,8 @@ function spanOf(
   };
 }
 
-/** Where the first and the last record begin that have some of these offsets, and where the last one ends. */
-function placesOf({ bytes, firstOffset }: StoredRecords, span: Span) {
+/** Locates the records that overlap the span: the start of the first, and the start and end of the last. */
+function boundsOf({ bytes, firstOffset }: StoredRecords, span: Span) {
   const reader = new RecordReader(bytes);
   const places = { start: 0, startOffset: firstOffset, last: 0, lastOffset: firstOffset, end: 0 };
   for (let offset = firstOffset; offset < span.end && reader.next(); offset += reader.offsets) {
@@ -286,15 +287,15 @@ function placesOf({ bytes, firstOffset }: StoredRecords, span: Span) {
   return places;
 }
 
-/** Copies the records from the first to the last one that has some of these offsets. */
+/** Copies the records that overlap the span. */
 export function recordsWith(records: StoredRecords, span: Span): StoredRecords {
-  const { end, start, startOffset } = placesOf(records, span);
+  const { end, start, startOffset } = boundsOf(records, span);
   return { bytes: records.bytes.slice(start, end), firstOffset: startOffset };
 }
 
 /**
- * The same for workers that get single messages. Of a long batch only theirs are copied: `PUT`s are joined to batches of up
- * to a megabyte. Kafka's clients get batches as they were sent.
+ * Like {@link recordsWith}, but copies only the span's messages from a large batch, because `PUT` requests are combined
+ * into batches of up to a megabyte. Not for Kafka clients, which receive batches as they were produced.
  */
 export function messagesWith(records: StoredRecords, span: Span, crc32c: Crc32c): StoredRecords {
   const reader = new RecordReader(records.bytes);
@@ -302,7 +303,7 @@ export function messagesWith(records: StoredRecords, span: Span, crc32c: Crc32c)
   while (reader.next() && base + reader.offsets <= span.first) base += reader.offsets;
   const isPart = span.first < span.end && span.end <= base + reader.offsets &&
     2 * (span.end - span.first) < reader.offsets;
-  if (!isPart || !reader.isBatch || reader.end - reader.start < LONG_BATCH_BYTES) {
+  if (!isPart || !reader.isBatch || reader.end - reader.start < LARGE_BATCH_BYTES) {
     return recordsWith(records, span);
   }
   try {
@@ -315,26 +316,29 @@ export function messagesWith(records: StoredRecords, span: Span, crc32c: Crc32c)
     return { bytes: builder.bytes, firstOffset: base + part.start };
   } catch (error) {
     if (!(error instanceof RecordBatchError)) throw error;
-    return recordsWith(records, span); // the batch is broken behind these messages
+    return recordsWith(records, span); // the batch is corrupt after these messages
   }
 }
 
-/** Reads some messages from an offset on, also undecided and aborted ones: a queue may have given them out. `end`: where to go on. */
+/**
+ * Reads up to `count` messages from `offset`. It includes unstable and aborted messages, which a queue may have
+ * delivered. `end` is the offset for the next read.
+ */
 export async function readMessages(
   routes: Routes,
   partition: string,
   { count, offset }: { offset: number; count: number },
 ): Promise<{ messages: Message[]; end: number }> {
-  const { unpacking } = routes;
+  const { decompression } = routes;
   const records = await readRecords(routes, partition, { offset, count });
-  if (unpacking.mustWait(records.bytes.length)) await unpacking.next();
-  const reader = new MessageReader(records, { offset, unpacking });
+  if (decompression.mustWait(records.bytes.length)) await decompression.next();
+  const reader = new MessageReader(records, { offset, decompression });
   const messages: Message[] = [];
   while (messages.length < count && reader.next()) messages.push(reader.message());
   return { messages, end: messages.length < count ? reader.endOffset : reader.offset + 1 };
 }
 
-/** Like {@link readMessages}, but returns a copy of the records that hold them. */
+/** Like {@link readMessages}, but returns a copy of the log records that contain the messages. */
 export async function readRecords(
   routes: Routes,
   partition: string,

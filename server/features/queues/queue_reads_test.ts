@@ -8,7 +8,7 @@ import type { Span } from "./queue_types.ts";
 const FIRST_OFFSET = 1000;
 const BATCH_MESSAGES = 100;
 
-/** Three long batches. */
+/** Three large batches. */
 function longBatches(): StoredRecords {
   const builder = new RecordBatchBuilder();
   for (let batch = 0; batch < 3; batch++) {
@@ -28,7 +28,7 @@ function messagesIn(records: StoredRecords, { end, first }: Span) {
   return [...messagesOf(records)].filter(({ offset }) => offset >= first && offset < end);
 }
 
-Deno.test("messagesWith() has the messages of the span, as they are stored", () => {
+Deno.test("messagesWith() returns the span's messages unchanged", () => {
   const stored = longBatches();
   const starts = fc.integer({ min: FIRST_OFFSET, max: FIRST_OFFSET + 3 * BATCH_MESSAGES - 1 });
   fc.assert(fc.property(starts, fc.integer({ min: 1, max: 120 }), (first, count) => {
@@ -40,7 +40,7 @@ Deno.test("messagesWith() has the messages of the span, as they are stored", () 
   }));
 });
 
-Deno.test("messagesWith() copies one message of a long batch, and not the batch", () => {
+Deno.test("messagesWith() copies only the requested message of a large batch", () => {
   const { bytes } = messagesWith(longBatches(), { first: 1150, end: 1151 }, crc32c);
   assert.ok(bytes.length < 600, `${bytes.length} bytes`);
 });

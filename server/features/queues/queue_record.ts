@@ -1,27 +1,27 @@
 /**
- * The queues of a partition, as control records hold them. A record has the changes since the record before it. A snapshot
- * is the change from no queues at all. So a snapshot and the records after it can be concatenated, and read as one.
+ * The format of state records, the control records that persist a partition's queues. Each is a delta from the previous
+ * record. A snapshot is a delta from the empty state, so a snapshot and its deltas can be concatenated and decoded.
  *
- * Numbers are varints: groups of 7 bits, the lowest first. For each queue that has changed:
+ * Numbers are unsigned LEB128 varints. Each changed queue has these fields:
  *
- * | section | field | |
- * | ------- | ----- | - |
- * | | id, sections | the sum of the sections that follow; 0: the queue is deleted |
+ * | section | field | notes |
+ * | ------- | ----- | ----- |
+ * | | id, sections | bitmask of the sections that follow; 0 if the queue was deleted |
  * | 1 | {@link TOTALS} | see `StoredQueue` |
- * | 2 | number of topics with dead letters | for each: its name, their number, where they begin, the number of redriven ones, and their offsets |
- * | 4 | number of lists | if it isn't 0: date and offset of the mark |
- * | 4 | for each list: segment, position, parts | of what the mark hasn't passed |
- * | 4 | left, date and offset of the head, last date, lowest offset | see `StoredList` |
- * | 8 | for each splice: 1 + runs that stay before it | 0: there are no more splices |
- * | 8 | number of runs that it removes | the runs that it inserts follow |
- * | 8 | for each run: length | 0: there are no more runs |
- * | 8 | distance from the run before | the first one: from 0 |
- * | 8 | 4 × attempts + kind | 0 due, 1 delayed, 2 taken, 3 dying |
- * | 8 | kinds 1 to 3: date | when it is due, its lease ends, or it has died |
- * | 8 | kinds 2, 3: text | the holder, or the cause |
- * | 8 | kind 2: text | the worker |
+ * | 2 | number of dead-letter topics | for each: name, count, first offset, number of redriven offsets, those offsets |
+ * | 4 | number of delay lists | unless 0, followed by the watermark's time and offset |
+ * | 4 | per list: segment, position, parts | only the parts that the watermark hasn't passed |
+ * | 4 | per list: remaining count, head time, head offset, last time, lowest offset | see `StoredList` |
+ * | 8 | per splice: 1 + number of unchanged runs before it | 0 terminates the splices |
+ * | 8 | per splice: number of removed runs | the inserted runs follow |
+ * | 8 | per run: length | 0 terminates the runs |
+ * | 8 | distance from the previous run | absolute for the first run |
+ * | 8 | 4 × attempts + kind | 0 due, 1 delayed, 2 acquired, 3 archiving |
+ * | 8 | kinds 1 to 3: time | due time, lease expiry, or failure time |
+ * | 8 | kinds 2 and 3: string | lease holder, or failure cause |
+ * | 8 | kind 2: string | worker name |
  *
- * A lease that isn't kept is written as due: the next leader gives these messages out again.
+ * A run whose lease is not persistent is written as due, so the next leader redelivers its messages.
  *
  * @module
  */
@@ -32,30 +32,30 @@ import { dateAfter, QueueState, type StoredQueue } from "./queue_state.ts";
 import type { CurrentTime, Run } from "./queue_types.ts";
 
 const HAS_TOTALS = 1, HAS_DEAD_LETTERS = 2, HAS_LISTS = 4, HAS_RUNS = 8;
-const DUE = 0, DELAYED = 1, TAKEN = 2, DYING = 3;
-/** The numbers of section 1, in their order. */
+const DUE = 0, DELAYED = 1, ACQUIRED = 2, ARCHIVING = 3;
+/** The fields of section 1, in order. */
 const TOTALS = ["next", "retried", "dead", "lost"] as const;
-/** Maximum number of causes, and of worker names, that one record has for a queue. Thousands of runs may have one. */
+/** Maximum number of causes, and of worker names, per queue in one record. Thousands of runs may each have one. */
 const TEXTS_MAX = 64;
 
-/** The fields of a section, in their order. */
+/** The field values of a section, in order. */
 type Fields = readonly (number | string)[];
 
-/** An immutable copy of what the log has of one queue. The next record is the difference from it. */
+/** An immutable copy of one queue's persisted state. The next record is a delta from it. */
 export interface QueueImage {
   readonly totals: Fields;
   readonly letters: Fields;
   readonly lists: Fields;
-  /** The runs as they are stored. */
+  /** The runs in their persisted form. */
   readonly runs: readonly Run[];
-  /** The runs in memory from which those were made. */
+  /** The in-memory runs from which `runs` was derived. */
   readonly source: readonly Run[];
 }
 
 const NONE: Fields = [0];
 const NO_IMAGE: QueueImage = { totals: [], letters: NONE, lists: NONE, runs: [], source: [] };
 
-/** Returns the queue's present image. It shares the runs with `before` if none has changed. */
+/** Returns the queue's current image. It reuses the runs of `before` if none has changed. */
 export function imageOf(queue: StoredQueue, before: QueueImage = NO_IMAGE): QueueImage {
   const { letters, runs } = queue, isSame = areEqual(runs, before.source);
   return {
@@ -82,7 +82,7 @@ function listFieldsOf({ lists, mark }: StoredQueue): Fields {
   return fields;
 }
 
-/** Drops the leases that aren't kept, and joins adjacent due runs. So a take changes at most one stored run. */
+/** Drops non-persistent leases and merges adjacent due runs, so that an acquisition changes at most one stored run. */
 function storedRunsOf(runs: readonly Run[]): Run[] {
   const stored: Run[] = [];
   for (let index = 0; index < runs.length; index++) {
@@ -100,11 +100,11 @@ function storedRunsOf(runs: readonly Run[]): Run[] {
 }
 
 function kindOf({ cause, dateMs, lease }: Run): number {
-  if (lease !== null) return lease.isKept ? TAKEN : DUE;
-  return cause !== null ? DYING : dateMs > 0 ? DELAYED : DUE;
+  if (lease !== null) return lease.isPersistent ? ACQUIRED : DUE;
+  return cause !== null ? ARCHIVING : dateMs > 0 ? DELAYED : DUE;
 }
 
-/** ⛔ Whether two runs are stored in the same way. It must compare each field that {@link writeRun} writes. */
+/** ⛔ Whether two runs have the same encoding. It must compare every field that {@link writeRun} writes. */
 function isSameRun(a: Run, b: Run): boolean {
   if (a === b) return true;
   const kind = kindOf(a);
@@ -119,7 +119,7 @@ function areEqual(a: readonly unknown[], b: readonly unknown[]): boolean {
   return true;
 }
 
-/** Returns a snapshot. @param queues By their ids. */
+/** Encodes a snapshot. @param queues Pairs of queue id and state. */
 export function encodeQueues(
   queues: Iterable<readonly [number, StoredQueue]>,
   at: CurrentTime,
@@ -129,13 +129,13 @@ export function encodeQueues(
   return writer.view;
 }
 
-/** Writes that a queue is deleted. */
+/** Writes the deletion of a queue. */
 export function writeDeletion(writer: ByteWriter, id: number): void {
   writeVarint(writer, id);
   writer.u8(0);
 }
 
-/** Writes the difference between two images of a queue, if there is one. Without `before`, it writes the whole queue. */
+/** Writes the delta between two images of a queue, if any. Without `before`, writes the complete state. */
 export function writeChanges(
   writer: ByteWriter,
   { after, at, before = NO_IMAGE, id }: {
@@ -166,24 +166,24 @@ function writeFields(writer: ByteWriter, fields: Fields): void {
   }
 }
 
-/** The new runs from index `from` up to `to` replace `removed` old ones. */
+/** An edit that replaces `removed` old runs with the new runs at indexes `[from, to)`. */
 interface Splice {
   readonly from: number;
   readonly to: number;
   readonly removed: number;
 }
 
-/** One pass over both arrays, which are sorted by offset. */
+/** Computes the splices in one pass over both arrays, which are sorted by offset. */
 function splicesBetween(before: readonly Run[], after: readonly Run[]): Splice[] {
   const splices: Splice[] = [];
   let old = 0, index = 0;
-  const isKept = () =>
+  const isUnchanged = () =>
     old < before.length && index < after.length && isSameRun(before[old]!, after[index]!);
   const hasMore = () => old < before.length || index < after.length;
   while (hasMore()) {
-    for (; isKept(); index++) old++;
+    for (; isUnchanged(); index++) old++;
     const from = index, oldFrom = old;
-    while (hasMore() && !isKept()) {
+    while (hasMore() && !isUnchanged()) {
       if ((before[old]?.first ?? Infinity) <= (after[index]?.first ?? Infinity)) old++;
       else index++;
     }
@@ -220,14 +220,14 @@ function writeRun(
 ): void {
   const kind = kindOf(run);
   writeVarint(writer, 4 * run.attempts + kind);
-  if (kind === TAKEN) {
+  if (kind === ACQUIRED) {
     writeVarint(writer, Math.max(0, dateAfter(at, run.lease!.untilMs - at.nowMs)));
     writer.string(run.lease!.holder).string(texts.workers++ < TEXTS_MAX ? run.lease!.worker : "");
   } else if (kind !== DUE) writeVarint(writer, run.dateMs);
-  if (kind === DYING) writer.string(texts.causes++ < TEXTS_MAX ? run.cause! : "");
+  if (kind === ARCHIVING) writer.string(texts.causes++ < TEXTS_MAX ? run.cause! : "");
 }
 
-/** Reads a snapshot, and applies the records that are concatenated with it. @throws {MalformedError} */
+/** Decodes a snapshot and applies the deltas that are concatenated to it. @throws {MalformedError} */
 export function decodeQueues(bytes: Uint8Array, at: CurrentTime): Map<number, StoredQueue> {
   const reader = new ByteReader(bytes);
   const queues = new Map<number, StoredQueue>();
@@ -273,7 +273,7 @@ function readLists(reader: ByteReader, queue: StoredQueue): void {
   }));
 }
 
-/** Changes the runs in place, and returns them. */
+/** Applies the splices to the runs in place, and returns the runs. */
 function readSplices(
   reader: ByteReader,
   { at, before: runs }: { before: Run[]; at: CurrentTime },
@@ -282,7 +282,7 @@ function readSplices(
     index += step - 1;
     const removed = readVarint(reader), inserted: Run[] = [];
     if (index + removed > runs.length) {
-      throw new MalformedError("A record of queues changes runs that its snapshot lacks.");
+      throw new MalformedError("A queue state record modifies runs that are not in its snapshot.");
     }
     for (let length, end = runs[index - 1]?.end ?? 0; (length = readVarint(reader)) > 0;) {
       const first = end + readVarint(reader);
@@ -303,13 +303,13 @@ function readRun(
   const kind = both % 4;
   const dateMs = kind === DUE ? 0 : readVarint(reader);
   const run = { first, end, attempts: (both - kind) / 4, dateMs, lease: null, cause: null };
-  if (kind !== TAKEN) return kind === DYING ? { ...run, cause: reader.string() } : run;
+  if (kind !== ACQUIRED) return kind === ARCHIVING ? { ...run, cause: reader.string() } : run;
   const lease = {
     holder: reader.string(),
     worker: reader.string(),
     untilMs: at.nowMs + dateMs - at.dateMs,
     isPortable: true,
-    isKept: true,
+    isPersistent: true,
   };
   return { ...run, dateMs: 0, lease };
 }

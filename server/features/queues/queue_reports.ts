@@ -1,5 +1,5 @@
 /**
- * Sums up what the partitions say about a queue. Pure.
+ * Aggregates the partition reports of a queue. This module is pure.
  *
  * @module
  */
@@ -7,26 +7,26 @@
 import type { QueueInfo } from "../../metadata/mod.ts";
 import type { PartitionQueueReport, QueueNumbers } from "./queue_messages.ts";
 
-/** Workers in a report: those that have the most. */
+/** Maximum number of workers in a report. Those with the most acquired messages are listed. */
 const WORKERS_MAX = 100;
 
-/** A queue in all partitions of its topic. */
+/** The statistics of a queue across all partitions of its topic. */
 export interface QueueReport extends QueueNumbers {
   readonly queue: string;
   readonly topic: string;
   readonly isShareGroup: boolean;
-  /** Those that have answered, by their index. */
+  /** The reports of the partitions that responded, sorted by index. */
   readonly partitions: readonly PartitionQueueReport[];
-  /** Number of the others. The sums lack them. */
+  /** Number of partitions that didn't respond. The totals exclude them. */
   readonly unavailable: number;
 }
 
-/** @param found `count`: how many partitions should have answered. */
+/** Sums the partition reports of a queue. `count` is the expected number of partitions. */
 export function queueReport(
   { isShareGroup, name, topic }: QueueInfo,
   { count, reports }: { reports: readonly PartitionQueueReport[]; count: number },
 ): QueueReport {
-  // While a partition changes its leader, both may answer.
+  // During a leader change, both leaders may report the same partition.
   const partitions = [...new Map(reports.map((each) => [each.partition, each])).values()]
     .sort((a, b) => a.partition - b.partition);
   const sum = (of: (report: PartitionQueueReport) => number) =>
@@ -58,7 +58,7 @@ export function queueReport(
   };
 }
 
-/** The report of a queue in a partition that has never had a message. */
+/** Returns the report for a partition that has never had a message. */
 export function emptyReport(id: number, partition: number): PartitionQueueReport {
   return {
     id,

@@ -1,5 +1,5 @@
 /**
- * RPCs to the leaders of partitions about queues. Takes have their own service, in `forwarded_takes.ts`.
+ * Queue RPCs to partition leaders. Take requests have a separate service, in `forwarded_takes.ts`.
  *
  * @module
  */
@@ -18,7 +18,7 @@ import type { LeaderQueues } from "./leader_queues.ts";
 import type { PartitionQueueReport, QueueTarget } from "./queue_messages.ts";
 
 type ChangeRequest<Args> = QueueTarget & { readonly args: Args };
-/** It is sent when the change is committed. `null`: the node doesn't lead the partition, and has done nothing. */
+/** The response, sent once the change is committed. `null` means that the node isn't the leader and did nothing. */
 type ChangeResponse<Result> = { result: Result } | null;
 
 /** The endpoint of a method that changes a queue in one partition. */
@@ -27,7 +27,7 @@ export type ChangeEndpoint<Args, Result> = LocalEndpoint<
   ChangeResponse<Result>
 >;
 
-/** Declares the method of this name of a {@link LeaderQueue}. */
+/** Declares an RPC for the named method of {@link LeaderQueue}. */
 function changeRpc<Name extends keyof LeaderQueue>() {
   type Parts = LeaderQueue[Name] extends (...args: infer Args) => infer Result
     ? [Args, Awaited<Result>]
@@ -35,11 +35,11 @@ function changeRpc<Name extends keyof LeaderQueue>() {
   return rpc<ChangeRequest<Parts[0]>, ChangeResponse<Parts[1]>>();
 }
 
-/** Its callers are in `queues.ts`. */
+/** The queue service. `queues.ts` calls it. */
 export const QUEUE_RPC = defineService("queues", {
-  /** Responds when the queue has another version there, or after `waitMs`. */
+  /** Responds when the queue's version on the callee differs from `version`, or after `waitMs`. */
   awaitWork: rpc<{ id: number; version: number; waitMs: number }, void>(),
-  /** Reports the queues with these ids. Partitions that can't tell now are missing. */
+  /** Reports the queues with these ids. Unavailable partitions are omitted. */
   report: rpc<readonly number[], readonly PartitionQueueReport[]>(),
   acknowledge: changeRpc<"acknowledge">(),
   decide: changeRpc<"decide">(),

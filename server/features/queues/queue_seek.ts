@@ -1,5 +1,5 @@
 /**
- * Finds the offsets to which a seek moves a queue, at any node. It changes nothing.
+ * Resolves the target of a seek to offsets. It runs on any node and has no side effects.
  *
  * @module
  */
@@ -15,23 +15,23 @@ import { routeOffsetAt, type Routes } from "../../partitions/mod.ts";
 import type { PartitionQueueReport } from "./queue_messages.ts";
 import type { QueueReport } from "./queue_reports.ts";
 
-/** Where a queue continues. `timeMs`: at the first message of that time or later, in milliseconds since 1970. */
+/** The target of a seek. `timeMs` selects the first message at or after that Unix time, in milliseconds. */
 export type SeekTarget = "earliest" | "latest" | { readonly offset: number } | {
   readonly timeMs: number;
 };
 
-/** What a seek does in one partition. */
+/** The effect of a seek in one partition. */
 export interface SeekChange {
   readonly partition: number;
-  /** The first unfinished offset before the seek. */
+  /** The queue's start offset before the seek. */
   readonly from: number;
   readonly to: number;
 }
 
 /**
- * Returns the reports of one partition, or of all for `null`.
+ * Returns the report of one partition, or of all partitions if `index` is `null`.
  *
- * @throws {UnavailableError} if one of them is missing. So an operation changes all partitions or, mostly, none.
+ * @throws {UnavailableError} if a report is missing. That makes it unlikely that an operation is applied partially.
  */
 export function mustHaveReports(
   { partitions, topic, unavailable }: QueueReport,
@@ -42,18 +42,18 @@ export function mustHaveReports(
   }
   const found = partitions.filter(({ partition }) => partition === (index ?? partition));
   if (index === null ? unavailable === 0 : found.length > 0) return found;
-  throw new UnavailableError(`${unavailable} partitions of ${topic} don't answer`);
+  throw new UnavailableError(`${unavailable} partitions of ${topic} are unavailable`);
 }
 
-/** @throws {InvalidSettingError} for one offset in several partitions. */
+/** @throws {InvalidSettingError} if the target is an offset and there are several partitions. */
 export function mustBeUnambiguous(to: SeekTarget, partitionCount: number): void {
   if (typeof to === "string" || "timeMs" in to || partitionCount === 1) return;
   throw new InvalidSettingError(
-    `an offset belongs to one of the ${partitionCount} partitions: name it`,
+    `seeking to an offset requires a partition: the topic has ${partitionCount} partitions`,
   );
 }
 
-/** @throws {OffsetOutOfRangeError} */
+/** Resolves the target for one partition. @throws {OffsetOutOfRangeError} */
 export async function findSeekChange(
   routes: Routes,
   { report, to, topic }: { topic: string; report: PartitionQueueReport; to: SeekTarget },
@@ -66,5 +66,6 @@ export async function findSeekChange(
     return { partition, from, to: Math.min(end, found?.offset ?? end) };
   }
   if (to.offset >= first && to.offset <= end) return { partition, from, to: to.offset };
-  throw new OffsetOutOfRangeError(`${name} has the offsets ${first} to ${end}, not ${to.offset}`);
+  const text = `offset ${to.offset} is out of range for ${name}: expected ${first} to ${end}`;
+  throw new OffsetOutOfRangeError(text);
 }

@@ -1,6 +1,6 @@
 /**
- * The settings of groups: those of queues, which are Kafka's share groups, and two of consumer groups. They belong to the
- * group's name. The defaults are Kafka's, but a queue that was created over HTTP has four of its own.
+ * Group settings: those of queues (Kafka's share groups), and two for consumer groups. They are stored by group name.
+ * The defaults are Kafka's, except that four of them differ for a queue that was created over HTTP.
  *
  * @module
  */
@@ -28,22 +28,22 @@ import {
 } from "../../metadata/mod.ts";
 import type { QueuePolicy } from "./queue_types.ts";
 
-/** The longest lease, milliseconds. It can be extended again and again. */
+/** Maximum lease duration, in milliseconds. A lease can be renewed any number of times. */
 export const LEASE_MS_MAX: number = 12 * 3_600_000;
-/** The longest delay, milliseconds. */
+/** Maximum delivery delay, in milliseconds. */
 export const DELAY_MS_MAX: number = 366 * 86_400_000;
 
-/** Delays differ by this part, so that what has failed together doesn't come back together. */
+/** Relative jitter of the backoff, so that messages that fail together are not redelivered together. */
 const JITTER = 0.2;
 const DURATION =
   /^by_duration:P(?:(\d{1,5})D)?(?:T(?:(\d{1,7})H)?(?:(\d{1,9})M)?(?:(\d{1,10}(?:\.\d{1,9})?)S)?)?$/i;
 
-/** All settings of groups. */
+/** All group settings. */
 export const GROUP_SETTINGS = defineSettings("group", {
   start: {
     name: "share.auto.offset.reset",
     type: stringType(
-      "earliest, latest, or a time ago such as by_duration:PT1H",
+      "earliest, latest, or by_duration:<ISO 8601 duration>, such as by_duration:PT1H",
       (text) => /^(earliest|latest)$/.test(text) || (DURATION.test(text) && /\d/.test(text)),
     ),
     default: "latest",
@@ -53,7 +53,7 @@ export const GROUP_SETTINGS = defineSettings("group", {
     name: "share.record.lock.duration.ms",
     type: milliseconds(100, LEASE_MS_MAX),
     default: 30_000,
-    description: "Duration of a worker's lease on a message, unless the worker asks for another.",
+    description: "Duration of a worker's lease on a message, unless the request specifies one.",
   },
   attempts: {
     name: "share.delivery.count.limit",
@@ -71,7 +71,7 @@ export const GROUP_SETTINGS = defineSettings("group", {
     name: "share.release.backoff.mode",
     type: choice("off", "fixed", "exponential"),
     default: "off",
-    description: "Backoff before a message is delivered again. Default over HTTP: exponential.",
+    description: "Backoff strategy for redeliveries. Default over HTTP: exponential.",
   },
   backoffMs: {
     name: "share.release.backoff.ms",
@@ -88,17 +88,17 @@ export const GROUP_SETTINGS = defineSettings("group", {
   deadLetterTopic: {
     name: DEAD_LETTER_TOPIC_SETTING,
     type: stringType(
-      `an empty string, or a topic name that begins with ${DEAD_LETTER_PREFIX}`,
+      `an empty string, or a topic name that starts with ${DEAD_LETTER_PREFIX}`,
       (text) => /^(dlq\.[\w.-]{1,245})?$/.test(text),
     ),
     default: "",
-    description: "The dead-letter topic; empty: none. Default over HTTP: dlq.<topic>.<queue>.",
+    description: "The dead-letter topic, or empty for none. Default over HTTP: dlq.<topic>.<queue>.",
   },
   copiesMessage: {
     name: DEAD_LETTER_COPY_SETTING,
     type: BOOLEAN,
     default: false,
-    description: "Whether a dead letter has its message's content. Default over HTTP: true.",
+    description: "Whether dead letters include a copy of the message. Default over HTTP: true.",
   },
   sessionMs: {
     name: "share.session.timeout.ms",
@@ -128,7 +128,7 @@ export const GROUP_SETTINGS = defineSettings("group", {
     name: "share.assignment.interval.ms",
     type: milliseconds(0, 60_000),
     default: 1000,
-    description: "Accepted for compatibility with Kafka. Partitions are assigned at once.",
+    description: "Accepted for compatibility with Kafka. Partitions are assigned immediately.",
     isIgnored: true,
   },
   consumerSessionMs: {
@@ -145,16 +145,16 @@ export const GROUP_SETTINGS = defineSettings("group", {
   },
 });
 
-/** The values of one queue's settings. */
+/** The effective settings of one queue. */
 export class QueueSettings implements QueuePolicy {
   readonly given: SettingValues;
   readonly attemptsMax: number;
   readonly acquiredMax: number;
   readonly leaseMs: number;
   readonly hasDeadLetters: boolean;
-  /** Messages of open and aborted transactions are given out, too. */
+  /** Whether messages of open and aborted transactions are delivered. */
   readonly isUncommitted: boolean;
-  /** The defaults that differ from the table's. */
+  /** The defaults that override those in {@link GROUP_SETTINGS}. */
   readonly #defaults: SettingValues;
   readonly #random: Pick<Random, "nextU32">;
 
@@ -194,7 +194,7 @@ export class QueueSettings implements QueuePolicy {
     return ms * (1 + JITTER * (this.#random.nextU32() / 2 ** 31 - 1));
   }
 
-  /** Where a queue begins that is created at this date: see `createQueue` in metadata. */
+  /** Returns the start time of a queue created at `dateMs`: 0 for earliest, `null` for latest. See `createQueue`. */
   fromMs(dateMs: number): number | null {
     const start = this.valueOf(GROUP_SETTINGS.start);
     if (start === "earliest" || start === "latest") return start === "earliest" ? 0 : null;

@@ -1,5 +1,5 @@
 /**
- * Finds the offset at which a new queue begins in a partition that this node leads.
+ * Finds the start offset of a new queue in a partition that this node leads.
  *
  * @module
  */
@@ -9,12 +9,12 @@ import { routeOffsetAt, segmentsIn } from "../../partitions/mod.ts";
 import type { PartitionQueues } from "./partition_queues.ts";
 
 /**
- * For so long after the creation of a queue with `share.auto.offset.reset=latest`, a partition's present end is its start, milliseconds.
- * ⛔ The creating call doesn't return earlier unless all partitions have begun.
+ * Time after the creation of a `latest` queue during which a partition's current end offset is used as the start
+ * offset, in milliseconds. ⛔ The creating call waits this long, unless all partitions have initialized the queue.
  */
 export const PROMPT_START_MS = 1000;
 
-/** @param info Its `fromMs` is the one for this partition. */
+/** Returns the queue's start offset. @param info `fromMs` must be the value for this partition. */
 export async function startOffsetOf(
   partition: PartitionQueues,
   { createdMs, fromMs }: Pick<QueueInfo, "createdMs" | "fromMs">,
@@ -25,8 +25,8 @@ export async function startOffsetOf(
     (await routeOffsetAt(routes, name, timeMs, { stopsAtHole: true }))?.offset ?? end;
   if (fromMs !== null) return fromMs === 0 ? first : Math.min(end, await offsetAt(fromMs));
   if (dates().latestMs < createdMs + PROMPT_START_MS) return end;
-  // ⛔ O5: the leader was down or slow, and messages may have been written since the creation. The queue begins in the
-  // segment that was open then. Producers choose timestamps, so these decide only within that segment.
+  // ⛔ O5: the leader was down or slow, so messages may have been written since the queue was created. Start in the
+  // segment that was open at that time. Producers choose timestamps, so they are trusted only within that segment.
   const openThen = (segments: readonly SegmentInfo[]) =>
     segments[
       1 + segments.findLastIndex(({ count, sealedMs }) => count !== null && sealedMs < createdMs)

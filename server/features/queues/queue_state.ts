@@ -1,20 +1,20 @@
 /**
- * One queue in one partition. Pure: time and settings are passed in.
+ * The state machine of one queue in one partition. It is pure: the time and the settings are passed in.
  *
- * The queue has looked at all offsets before `next`. Those that aren't finished are kept as runs of adjacent offsets
- * in the same state. All others before `next` are finished. So a job that takes hours is one run, and
- * holds nobody up (spec/DECISIONS.md, 59). Only where many are delayed, these are in `delay_lists.ts` instead.
+ * The queue has read all offsets before `next`. Pending messages are stored as runs of consecutive offsets in the same
+ * state, and all other offsets before `next` are complete. So a message that takes hours is one run, and doesn't block
+ * later messages (docs/internals/queues.md). Large numbers of delayed messages move to `delay_lists.ts`.
  *
  * ```text
- *            take                accept
- * waiting ─────────► taken ──────────────────────────────────► finished
- *    ▲                 │ │  reject, or the last attempt ends      ▲
- *    └─────────────────┘ └─────────────► dying ───────────────────┘
- *  release, or the lease ends              its dead letter is committed
+ *           acquire                 accept
+ * waiting ─────────► acquired ───────────────────────────────► complete
+ *    ▲                 │ │  reject, or the last attempt fails     ▲
+ *    └─────────────────┘ └───────────► archiving ─────────────────┘
+ *  release, or lease expiry               its dead letter is committed
  * ```
  *
- * A job that no worker has begun is returned: it waits again with the same attempts. An acknowledgement after the end
- * of the lease counts while the job waits (spec/DECISIONS.md, 88).
+ * A worker can return a message that it hasn't started to process, which doesn't count as a delivery attempt. An
+ * acknowledgement after lease expiry is valid as long as the message is still waiting.
  *
  * @module
  */
@@ -33,76 +33,76 @@ import type {
 } from "./queue_types.ts";
 import type { SpanAllowance } from "./span_memory.ts";
 
-/** Messages that may wait in runs, beside those that are taken. At this bound the queue looks at no new ones. */
+/** Maximum number of messages in runs, excluding acquired ones. At this limit the queue reads no new messages. */
 export const WAITING_MAX = 4000;
 
-/** Maximum number of offsets in the late or repeated acknowledgements of one request. Each is checked by itself. */
+/** Maximum number of offsets in the late or duplicate acknowledgements of one request. Each is checked separately. */
 export const LATE_OFFSETS_MAX = 8000;
 
-/** Topics whose dead letters a queue can send back: the last ones that its settings have named. */
+/** Maximum number of dead-letter topics that a queue can redrive from. It tracks the most recently used ones. */
 const DEAD_LETTER_TOPICS_MAX = 8;
 
-/** Due messages with at most so many offsets between them are read together. */
+/** Due messages at most this many offsets apart are fetched in one read. */
 const NEAR_OFFSETS = 32;
 
-/** Jobs whose lease has lapsed stay out of the lists, up to this number, if their backoff ends within this time. */
+/** Up to this many messages with an expired lease stay out of delay lists, if their backoff ends within this time. */
 const OVERDUE_MAX = WAITING_MAX / 2;
 const OVERDUE_DELAY_MS_MAX = 120_000;
 
-/** The date after so long. ⛔ From the latest that it may be now: the next leader may know better, and would be early. */
+/** Returns the wall-clock time after `ms`. ⛔ It adds the clock uncertainty, so the next leader never delivers early. */
 export function dateAfter({ dateMs, clockUncertaintyMs }: CurrentTime, ms: number): number {
   return Math.ceil(dateMs + (clockUncertaintyMs?.() ?? 0) + ms);
 }
 
-/** Adjacent messages in the log, with the same `deliver-after`; 0: none. */
+/** Consecutive messages in the log with the same `deliver-after`. `dateMs` is 0 if they have none. */
 export interface FoundMessages extends Span {
   readonly dateMs: number;
 }
 
-/** Messages that a worker gets. `attempt` is 1 the first time. */
+/** Consecutive acquired messages. `attempt` is the delivery count, starting at 1. */
 export interface AcquiredSpan extends Span {
   readonly attempt: number;
 }
 
-/** What a worker says about messages that it has. */
+/** A worker's acknowledgement of a range of messages. */
 export interface Acknowledgement extends Span {
   readonly holder: string;
-  /** `return`: a release of jobs that the worker has not begun. */
+  /** `return` releases messages that the worker hasn't started to process, without counting an attempt. */
   readonly action: "accept" | "release" | "return" | "reject" | "extend";
-  /** Release, return: the delay, in place of the queue's. Extend: how long from now on. */
+  /** For `release` and `return`, a delay that overrides the backoff. For `extend`, the new lease duration from now. */
   readonly ms?: number | undefined;
-  /** For the dead letter. */
+  /** The failure reason to put in the dead letter. */
   readonly reason?: string | undefined;
 }
 
-/** Dead letters that weren't sent back. */
-export interface Letters {
+/** A queue's pending dead letters in one dead-letter topic. */
+export interface DeadLetterRange {
   readonly topic: string;
-  /** None of them lies before this offset of the topic's first partition. */
+  /** No pending dead letter is before this offset of the topic's first partition. */
   readonly from: number;
   readonly count: number;
-  /** Offsets of letters behind `from` that were sent back one by one. They are not in `count`. */
+  /** Offsets after `from` that were redriven individually. `count` excludes them. */
   readonly redriven: readonly number[];
 }
 
-/** All that a record has of a queue. */
+/** The persisted state of a queue in one partition. */
 export interface StoredQueue {
   next: number;
-  /** In the order of their offsets. */
+  /** The pending messages, sorted by offset. */
   runs: Run[];
   lists: StoredList[];
-  /** What is before this key has left the lists. */
+  /** The watermark of the delay lists. Entries before this key have been moved into runs. */
   mark: ListKey;
-  /** Totals since the queue began: attempts that failed and were repeated, and messages that died. */
+  /** Cumulative counts: `retried` for redeliveries, `dead` for messages that were rejected or ran out of attempts. */
   retried: number;
   dead: number;
-  /** The same for messages that were deleted, or couldn't be read, before they were finished. */
+  /** Cumulative count of messages that were deleted or unreadable before they were acknowledged. */
   lost: number;
-  /** One for each topic that they went to. */
-  letters: Letters[];
+  /** The pending dead letters, with one element per dead-letter topic. */
+  letters: DeadLetterRange[];
 }
 
-/** How many messages before `next` are in each state. */
+/** Number of messages before `next` in each state. */
 export interface QueueCounts {
   due: number;
   delayed: number;
@@ -112,15 +112,15 @@ export interface QueueCounts {
 
 const NO_RUN = { attempts: 0, dateMs: 0, lease: null, cause: null } as const;
 
-/** See the top of this file. */
+/** Owns the runs and leases of one queue in one partition. `LeaderQueue` calls it. */
 export class QueueState {
   readonly stored: StoredQueue;
-  /** Maximum number of messages in runs, as far as the node's memory allows (`pending_message_memory.ts`). */
+  /** Maximum number of messages in runs that the node's memory allows (`pending_message_memory.ts`). */
   heldMax: number = Infinity;
-  /** Messages in all runs, and in those that are taken. */
+  /** Number of messages in all runs, and in acquired runs. */
   #listed = 0;
   #taken = 0;
-  #isTurnOfNew = false;
+  #prefersNew = false;
   #isDeferred = false;
   readonly #ended: EndedLeases;
 
@@ -131,12 +131,12 @@ export class QueueState {
     for (const run of stored.runs) this.#count(run, 1);
   }
 
-  /** Bounds the memory of the ended leases from now on. */
+  /** Sets the memory limit for the lease history. */
   limitEndedLeases(allowance: SpanAllowance): void {
     this.#ended.allowance = allowance;
   }
 
-  /** A queue whose first message is at this offset. */
+  /** Creates an empty queue that starts at offset `next`. */
   static at(next: number): QueueState {
     return new QueueState({
       next,
@@ -150,28 +150,28 @@ export class QueueState {
     });
   }
 
-  /** All messages before this offset are finished. */
+  /** The queue's start offset. No message before it is pending. */
   get start(): number {
     const { lists, next, runs } = this.stored;
     return Math.min(runs[0]?.first ?? next, ...lists.map(({ lowestOffset }) => lowestOffset));
   }
 
-  /** Messages in runs. */
+  /** Number of messages in runs. */
   get held(): number {
     return this.#listed;
   }
 
-  /** Messages in runs that no worker has. */
-  get untaken(): number {
+  /** Number of messages in runs that are not acquired. */
+  get unacquired(): number {
     return this.#listed - this.#taken;
   }
 
-  /** How many more messages may enter the runs. */
-  get room(): number {
-    return Math.max(0, Math.min(WAITING_MAX - this.untaken, this.heldMax - this.#listed));
+  /** Number of messages that can still be added to the runs. */
+  get capacity(): number {
+    return Math.max(0, Math.min(WAITING_MAX - this.unacquired, this.heldMax - this.#listed));
   }
 
-  /** Whether the last {@link take} stopped at a job that needs a smaller delivery. That job comes first in the next. */
+  /** Whether the last {@link take} stopped at a message that needs a smaller delivery. The next one starts with it. */
   get isDeferred(): boolean {
     return this.#isDeferred;
   }
@@ -187,15 +187,15 @@ export class QueueState {
   }
 
   /**
-   * What to read for a worker; `null`: there is nothing for it. Messages that are due and new ones come in turns, so
-   * neither starve. `end`: where the partition ends.
+   * Returns the next span to read for a worker, or `null` if nothing is available. It alternates between due and new
+   * messages, so that neither starve. `end` is the partition's readable end offset.
    */
   nextToRead(end: number, at: CurrentTime, policy: QueuePolicy): Span | null {
     if (this.#taken >= policy.acquiredMax) return null;
     const { next, runs } = this.stored;
-    const hasNew = next < end && this.room > 0;
-    this.#isTurnOfNew = !this.#isTurnOfNew && !this.#isDeferred;
-    let index = hasNew && this.#isTurnOfNew ? -1 : runs.findIndex((run) => isDue(run, at));
+    const hasNew = next < end && this.capacity > 0;
+    this.#prefersNew = !this.#prefersNew && !this.#isDeferred;
+    let index = hasNew && this.#prefersNew ? -1 : runs.findIndex((run) => isDue(run, at));
     if (index < 0) return hasNew ? { first: next, end } : null;
     const due = { first: runs[index]!.first, end: runs[index]!.end };
     while (++index < runs.length && runs[index]!.first <= due.end + NEAR_OFFSETS) {
@@ -204,19 +204,19 @@ export class QueueState {
     return due;
   }
 
-  /** Whether {@link nextToRead} has something. */
+  /** Whether {@link nextToRead} would return a span. */
   hasWork(end: number, at: CurrentTime, policy: QueuePolicy): boolean {
     const { next, runs } = this.stored;
     return this.#taken < policy.acquiredMax &&
-      ((next < end && this.room > 0) || runs.some((run) => isDue(run, at)));
+      ((next < end && this.capacity > 0) || runs.some((run) => isDue(run, at)));
   }
 
   /**
-   * Gives out up to `count` of the messages that were read.
+   * Acquires up to `count` of the messages that were read.
    *
-   * @param read All messages in a span of the log, in order. Offsets of the span without a message are finished.
-   * @param wanted `delivered`: number of jobs that the delivery has already. `isBusy`: the worker holds jobs of other
-   * deliveries.
+   * @param read All messages in a span of the log, in order. Offsets in the span without a message are completed.
+   * @param wanted `delivered` is the number of messages already in the delivery. `isBusy` means that the worker holds
+   * messages from other deliveries.
    */
   take(
     read: Span & { readonly messages: readonly FoundMessages[] },
@@ -227,7 +227,7 @@ export class QueueState {
     const taken: AcquiredSpan[] = [];
     let { delivered = 0 } = wanted;
     this.#isDeferred = false;
-    const give = (run: Run): Run[] => {
+    const acquireRun = (run: Run): Run[] => {
       if (left <= 0 || !isDue(run, at)) return [run];
       left = Math.min(left, deliveryMaxOf(run, policy) - delivered);
       if (wanted.isBusy && deliveryMaxOf(run, policy) === 1) left = 0;
@@ -245,10 +245,10 @@ export class QueueState {
     for (const { end, first } of [...read.messages, { first: read.end, end: read.end }]) {
       if (after >= stored.next) break;
       this.#change({ first: after, end: first }, (run) => isWaiting(run) ? [] : [run]);
-      this.#change({ first, end }, give);
+      this.#change({ first, end }, acquireRun);
       after = end;
     }
-    // ⛔ `next` passes a message only as that enters the runs. And it passes only what was read.
+    // ⛔ `next` advances past a message only when it is added to the runs, and never past offsets that weren't read.
     if (stored.next < read.first) return taken;
     for (const found of read.messages) {
       if (found.end <= stored.next) continue;
@@ -256,11 +256,11 @@ export class QueueState {
       const isLater = found.dateMs > at.dateMs;
       const end = Math.min(
         found.end,
-        first + (isLater ? this.room : Math.max(Math.min(left, this.heldMax - this.#listed), 0)),
+        first + (isLater ? this.capacity : Math.max(Math.min(left, this.heldMax - this.#listed), 0)),
       );
       if (end > first) {
         const run = { ...NO_RUN, first, end, dateMs: isLater ? found.dateMs : 0 };
-        this.#insert(stored.runs.length, isLater ? run : give(run)[0]!);
+        this.#insert(stored.runs.length, isLater ? run : acquireRun(run)[0]!);
         stored.next = end;
       }
       if (end < found.end) return taken;
@@ -269,14 +269,14 @@ export class QueueState {
     return taken;
   }
 
-  /** The limit that these jobs set for their delivery. Call it right after {@link take}. */
+  /** Returns the size limit that these messages impose on their delivery. Call it directly after {@link take}. */
   deliveryMaxFor(taken: readonly AcquiredSpan[], policy: QueuePolicy): number {
     let max = DELIVERY_UNLIMITED;
     for (const { first } of taken) max = Math.min(max, deliveryMaxOf(this.runAt(first)!, policy));
     return max;
   }
 
-  /** Whether the holder has all these messages. Call {@link expire} first. */
+  /** Whether the holder has a lease on all of these messages. Call {@link expire} first. */
   holds({ end, first, holder }: Acknowledgement): boolean {
     const { runs } = this.stored;
     for (let index = this.#indexOf(first), offset = first; offset < end; index++) {
@@ -287,17 +287,17 @@ export class QueueState {
     return first < end;
   }
 
-  /** Whether an acknowledgement counts: in time, late or repeated. A late one takes time for each of its offsets. */
-  isValid(said: Acknowledgement, policy: QueuePolicy): boolean {
-    if (this.holds(said)) return true;
-    if (said.first >= said.end || said.end - said.first > LATE_OFFSETS_MAX) return false;
-    const history = this.#ended.historyOf(said, said.holder);
+  /** Whether an acknowledgement is valid: timely, late or duplicate. A late one costs time linear in its offsets. */
+  isValid(acks: Acknowledgement, policy: QueuePolicy): boolean {
+    if (this.holds(acks)) return true;
+    if (acks.first >= acks.end || acks.end - acks.first > LATE_OFFSETS_MAX) return false;
+    const history = this.#ended.historyOf(acks, acks.holder);
     let taken = this.#taken;
-    for (let offset = said.first; offset < said.end; offset++) {
+    for (let offset = acks.first; offset < acks.end; offset++) {
       const run = this.runAt(offset);
-      if (run?.lease?.holder === said.holder) continue;
-      if (!this.#isValidLate(said, { history, offset, run })) return false;
-      if (said.action === "extend" && ++taken > policy.acquiredMax) return false;
+      if (run?.lease?.holder === acks.holder) continue;
+      if (!this.#isValidLate(acks, { history, offset, run })) return false;
+      if (acks.action === "extend" && ++taken > policy.acquiredMax) return false;
     }
     return true;
   }
@@ -306,60 +306,60 @@ export class QueueState {
     { action, holder }: Acknowledgement,
     { history, offset, run }: { history: LeaseHistory; offset: number; run: Run | undefined },
   ): boolean {
-    // ⛔ Q20: only while the job waits. Another worker relies on its lease, and a dead letter may be written already.
+    // ⛔ Q20: valid only while the message is waiting. Otherwise another worker has it, or it may be dead-lettered.
     const isFree = run !== undefined && isWaiting(run);
-    if (isFree && run.lapsed?.holder === holder) return true;
+    if (isFree && run.expiredLease?.holder === holder) return true;
     const ending = history.endingOf(offset);
     if (action !== "accept") return ending === action;
     if (run !== undefined) return isFree && ending === "lapse";
     if (ending !== undefined) return ending === "accept";
-    // ⛔ Q21: a job that is in no run may be new, in a list, or a dead letter. Then it may be delivered again.
+    // ⛔ Q21: a message without a run may be new, in a delay list, or dead-lettered. Those can still be delivered.
     const { lists, next } = this.stored;
     const mayBeListed = lists.some(({ lowestOffset }) => lowestOffset <= offset);
     return offset < next && !mayBeListed && !history.mayBeDead(offset);
   }
 
-  /** Does what a worker says. Returns false, and does nothing, unless it {@link isValid}. */
-  acknowledge(said: Acknowledgement, at: CurrentTime, policy: QueuePolicy): boolean {
-    if (!this.isValid(said, policy)) return false;
-    const { action, holder, ms, reason } = said;
-    this.#change(said, (run) => {
+  /** Applies an acknowledgement. Returns false and changes nothing if it fails {@link isValid}. */
+  acknowledge(acks: Acknowledgement, at: CurrentTime, policy: QueuePolicy): boolean {
+    if (!this.isValid(acks, policy)) return false;
+    const { action, holder, ms, reason } = acks;
+    this.#change(acks, (run) => {
       const isLate = run.lease?.holder !== holder;
       if (!isLate && action === "accept") {
-        // A job without an entry may be in a list, so its accept could not be repeated.
+        // With delay lists, always record the accept. Without an entry, a duplicate would be rejected (Q21).
         if (this.stored.lists.length > 0) this.#ended.add(run, { holder, ending: "accept" });
         else this.#ended.accepted(run, holder);
         return [];
       }
-      const mayBeLate = isWaiting(run) && (action === "accept" || run.lapsed?.holder === holder);
-      if (isLate && !mayBeLate) return [run]; // it is repeated
+      const mayBeLate = isWaiting(run) && (action === "accept" || run.expiredLease?.holder === holder);
+      if (isLate && !mayBeLate) return [run]; // a duplicate
       if (action !== "extend") this.#ended.add(run, { holder, ending: action });
       if (action === "accept") return [];
-      // The end of the lease has counted this attempt already.
+      // The lease expiry has already counted this attempt.
       const held = isLate
-        ? { ...run, attempts: run.attempts - 1, dateMs: 0, lease: run.lapsed!, lapsed: undefined }
+        ? { ...run, attempts: run.attempts - 1, dateMs: 0, lease: run.expiredLease!, expiredLease: undefined }
         : run;
       const lease = held.lease!;
       if (action === "extend") {
         return [{
           ...held,
-          lease: { ...lease, untilMs: at.nowMs + ms!, isKept: lease.isPortable },
+          lease: { ...lease, untilMs: at.nowMs + ms!, isPersistent: lease.isPortable },
         }];
       }
-      // ⛔ Q19: no attempt was made, so none counts.
+      // ⛔ Q19: the worker didn't process the message, so no attempt is counted.
       if (action === "return") {
         return [{ ...held, lease: null, dateMs: ms ? dateAfter(at, ms) : 0 }];
       }
       if (isLate && action === "release") {
-        return [{ ...run, lapsed: undefined, dateMs: ms ? dateAfter(at, ms) : ms ?? run.dateMs }];
+        return [{ ...run, expiredLease: undefined, dateMs: ms ? dateAfter(at, ms) : ms ?? run.dateMs }];
       }
-      const cause = reason ?? (action === "reject" ? "it was rejected" : "it was released");
+      const cause = reason ?? `${action === "reject" ? "rejected" : "released"} by the worker`;
       return this.#failed(held, { at, policy, cause, ms, isLast: action === "reject" });
     });
     return true;
   }
 
-  /** Does what an operator says, who needs no lease. Returns false if the message is in no run, or is dying. */
+  /** Releases or rejects a message for an operator, without a lease. Returns false if it has no run or is archiving. */
   decide(
     offset: number,
     action: "release" | "reject",
@@ -368,27 +368,27 @@ export class QueueState {
     if (this.runAt(offset)?.cause !== null) return false;
     const isLast = action === "reject";
     const cause = now.cause ??
-      (isLast ? "an operator has put it aside" : "an operator has released it");
+      (isLast ? "rejected by an operator" : "released by an operator");
     this.#change({ first: offset, end: offset + 1 }, (run) => {
       if (run.lease === null && !isLast) return [{ ...run, dateMs: 0 }];
       if (run.lease !== null) this.#ended.add(run, { holder: run.lease.holder, ending: "revoke" });
-      // No attempt ends unless a worker has it.
+      // Count an attempt only if a worker holds the message.
       const attempts = run.attempts - Number(run.lease === null);
       return this.#failed({ ...run, attempts }, { ...now, cause, isLast, ms: 0 });
     });
     return true;
   }
 
-  /** Lets the new messages that were read wait as runs, if there is room for all of them. */
+  /** Adds newly read messages to the runs without acquiring them, if there is capacity for all of them. */
   pass(read: Span & { readonly messages: readonly FoundMessages[] }): void {
     const { stored } = this;
     const count = read.messages.reduce((sum, { end, first }) => sum + end - first, 0);
-    if (read.first !== stored.next || count > this.room) return;
+    if (read.first !== stored.next || count > this.capacity) return;
     for (const found of read.messages) this.admit({ ...NO_RUN, ...found });
     stored.next = read.end;
   }
 
-  /** Ends the leases whose time is over, or all of a holder or session that has left. Returns whether there were any. */
+  /** Ends expired leases, and all leases of the given holder or session. Returns whether there were any. */
   expire(at: CurrentTime, policy: QueuePolicy, holder?: string): boolean {
     if (this.#taken === 0) return false;
     const isOver = ({ lease }: Run) =>
@@ -396,16 +396,16 @@ export class QueueState {
     if (!this.stored.runs.some(isOver)) return false;
     this.#change({ first: 0, end: Infinity }, (run) => {
       if (!isOver(run)) return [run];
-      const cause = run.lease!.untilMs > at.nowMs ? "its worker has left" : "its lease has ended";
-      return this.#lapse(run, { at, policy, cause });
+      const cause = run.lease!.untilMs > at.nowMs ? "worker disconnected" : "lease expired";
+      return this.#expireLease(run, { at, policy, cause });
     });
     return true;
   }
 
   /**
-   * Returns the jobs of a share session that has closed in order. Returns whether there were any.
+   * Releases the messages of a gracefully closed share session. Returns whether there were any.
    *
-   * ⛔ Q19: the protocol doesn't say which of them were begun. So only a job's first closes are free.
+   * ⛔ Q19: the protocol doesn't report which messages were processed. So only a message's first few closes are free.
    */
   closeSession(session: string, now: { at: CurrentTime; policy: QueuePolicy }): boolean {
     const acquiredBefore = this.#taken;
@@ -413,12 +413,13 @@ export class QueueState {
       if (run.lease?.session !== session) return [run];
       const closes = (run.closes ?? 0) + 1;
       if (closes <= FREE_CLOSES_MAX) return [{ ...run, lease: null, closes }];
-      return this.#lapse(run, { ...now, cause: "its consumers keep closing without finishing it" });
+      const cause = "consumers repeatedly closed without acknowledging the message";
+      return this.#expireLease(run, { ...now, cause });
     });
     return this.#taken < acquiredBefore;
   }
 
-  /** Returns the jobs of a take whose reply has reached no worker. Returns whether there were any. */
+  /** Releases the messages of a take request whose response was lost. Returns whether there were any. */
   cancelTake(takeId: string): boolean {
     const acquiredBefore = this.#taken;
     this.#change(
@@ -428,13 +429,13 @@ export class QueueState {
     return this.#taken < acquiredBefore;
   }
 
-  #lapse(run: Run, how: { at: CurrentTime; policy: QueuePolicy; cause: string }): Run[] {
-    const lapsed = run.lease!;
-    this.#ended.add(run, { holder: lapsed.holder, ending: "lapse" });
-    return this.#failed(run, { ...how, isLast: false }).map((failed) => ({ ...failed, lapsed }));
+  #expireLease(run: Run, how: { at: CurrentTime; policy: QueuePolicy; cause: string }): Run[] {
+    const expiredLease = run.lease!;
+    this.#ended.add(run, { holder: expiredLease.holder, ending: "lapse" });
+    return this.#failed(run, { ...how, isLast: false }).map((failed) => ({ ...failed, expiredLease }));
   }
 
-  /** ⛔ A begun attempt counts however it ends. Otherwise a message that kills its workers would be delivered without end. */
+  /** Records a failed attempt. ⛔ Every started attempt counts. Otherwise a poison message is redelivered forever. */
   #failed(
     run: Run,
     { at, cause, isLast, ms, policy }: {
@@ -446,29 +447,29 @@ export class QueueState {
     },
   ): Run[] {
     const attempts = run.attempts + 1;
-    const failed = { ...run, attempts, lease: null, lapsed: undefined };
+    const failed = { ...run, attempts, lease: null, expiredLease: undefined };
     if (!isLast && attempts < policy.attemptsMax) {
       this.stored.retried += run.end - run.first;
       const delayMs = ms ?? policy.delayMs(attempts);
       return [{ ...failed, dateMs: delayMs > 0 ? dateAfter(at, delayMs) : 0 }];
     }
     this.stored.dead += run.end - run.first;
-    this.#ended.died(run);
+    this.#ended.recordDeadLetter(run);
     return policy.hasDeadLetters ? [{ ...failed, dateMs: Math.ceil(at.dateMs), cause }] : [];
   }
 
-  /** Another leader follows: it gets the leases that their holders can use there. Returns whether there are any. */
-  keepLeases(): boolean {
+  /** Marks all portable leases as persistent before a leader change. Returns whether any lease changed. */
+  persistLeases(): boolean {
     let isChanged = false;
     this.#change({ first: 0, end: Infinity }, (run) => {
-      if (!run.lease?.isPortable || run.lease.isKept) return [run];
+      if (!run.lease?.isPortable || run.lease.isPersistent) return [run];
       isChanged = true;
-      return [{ ...run, lease: { ...run.lease, isKept: true } }];
+      return [{ ...run, lease: { ...run.lease, isPersistent: true } }];
     });
     return isChanged;
   }
 
-  /** How long until a lease ends or a message is due, milliseconds. Infinity: never. */
+  /** Returns the time until the next lease expires or message is due, in milliseconds, or Infinity. */
   msUntilChange({ dateMs, nowMs }: CurrentTime): number {
     let ms = Infinity;
     for (const run of this.stored.runs) {
@@ -479,9 +480,9 @@ export class QueueState {
   }
 
   /**
-   * The partition has no messages before this offset any more. Returns how many unfinished ones are lost.
+   * Advances to the partition's new log start offset. Returns the number of unacknowledged messages that were lost.
    *
-   * @param newMessageCount Number of jobs from `next` to there. Default: each offset is one.
+   * @param newMessageCount Number of messages between `next` and `firstOffset`. Default: one per offset.
    */
   skipTo(
     firstOffset: number,
@@ -496,7 +497,7 @@ export class QueueState {
     return stored.lost - before;
   }
 
-  /** These messages are gone. Counts those that wait in runs as lost, and returns their number. */
+  /** Removes the waiting messages in a span that no longer exists. Counts them as lost, and returns their number. */
   loseWaiting(span: Span): number {
     const { stored } = this, before = stored.lost;
     this.#change(span, (run) => {
@@ -507,27 +508,27 @@ export class QueueState {
     return stored.lost - before;
   }
 
-  /** The run with this message; `undefined`: it is finished, or new. */
+  /** Returns the run that contains the offset, or `undefined` if the message is complete, new or in a delay list. */
   runAt(offset: number): Run | undefined {
     const run = this.stored.runs[this.#indexOf(offset)];
     return run !== undefined && run.first <= offset ? run : undefined;
   }
 
-  /** The delayed runs that stay out of the lists: in a list, a late acknowledgement can't find its job. */
+  /** Returns the delayed runs that stay out of delay lists, where a late acknowledgement couldn't find them. */
   overdueRuns({ dateMs }: CurrentTime): Run[] {
     let count = 0;
     return this.stored.runs.filter((run) =>
-      run.lapsed !== undefined && isWaiting(run) && run.dateMs > dateMs &&
+      run.expiredLease !== undefined && isWaiting(run) && run.dateMs > dateMs &&
       run.dateMs <= dateMs + OVERDUE_DELAY_MS_MAX && (count += run.end - run.first) <= OVERDUE_MAX
     );
   }
 
-  /** Removes the delayed runs, and returns them. ⛔ No others: a list would bring back what a worker accepts meanwhile. */
+  /** Removes and returns the delayed runs. ⛔ Only those: a list would redeliver a message that is accepted later. */
   removeDelayed(at: CurrentTime): Run[] {
-    const delayed: Run[] = [], lapsed = new Set(this.overdueRuns(at));
+    const delayed: Run[] = [], expiredLease = new Set(this.overdueRuns(at));
     const { dateMs } = at;
     this.#change({ first: 0, end: Infinity }, (run) => {
-      if (lapsed.has(run)) return [run];
+      if (expiredLease.has(run)) return [run];
       if (!isWaiting(run) || run.dateMs <= dateMs) return [run];
       delayed.push(run);
       return [];
@@ -535,7 +536,7 @@ export class QueueState {
     return delayed;
   }
 
-  /** Adds a run that has left a list. Some of it may be here already, if a dead letter was sent back twice. */
+  /** Adds a run from a delay list. Skips offsets that are already present, which a repeated redrive can cause. */
   admit(run: Run): void {
     for (let { first } = run; first < run.end;) {
       const index = this.#indexOf(first), other = this.stored.runs[index];
@@ -545,58 +546,58 @@ export class QueueState {
     }
   }
 
-  /** Drops all waiting and delayed jobs before `end`, where the partition ends. ⛔ O8: taken and dying ones stay. */
+  /** Drops all waiting and delayed messages before `end`. ⛔ O8: acquired and archiving messages are not affected. */
   purge(end: number): void {
     this.#change({ first: 0, end: Infinity }, (run) => isWaiting(run) ? [] : [run]);
     const next = Math.max(this.stored.next, end);
     Object.assign(this.stored, { next, lists: [], mark: { dateMs: 0, first: 0 } });
   }
 
-  /** Forgets all runs and lists, and goes on at this offset. Dying jobs before it still get their dead letters. */
+  /** Discards all runs and delay lists, and continues at `next`. Earlier archiving messages are still dead-lettered. */
   reset(next: number): void {
-    this.#ended.clear(); // ⛔ Q20: a late accept must not finish a job that is replayed
+    this.#ended.clear(); // ⛔ Q20: a late accept must not complete a replayed message
     this.#change({ first: 0, end: next }, (run) => run.cause === null ? [] : [run]);
     this.#change({ first: next, end: Infinity }, () => []);
     Object.assign(this.stored, { next, lists: [], mark: { dateMs: 0, first: 0 } });
   }
 
   /**
-   * Finishes a message of a dying run. ⛔ Call it when the dead letter is committed, and not before.
+   * Completes an archiving message. ⛔ Call it only after the dead letter is committed.
    *
-   * @param letter Where that is; `null`: none is wanted.
+   * @param letter The location of the dead letter, or `null` if dead-lettering is disabled.
    */
-  bury(offset: number, dying: Run, letter: { topic: string; offset: number } | null): void {
+  archive(offset: number, dying: Run, deadLetter: { topic: string; offset: number } | null): void {
     const run = this.runAt(offset);
     if (run === undefined || run.cause === null || run.dateMs !== dying.dateMs) return;
     this.#change({ first: offset, end: offset + 1 }, () => []);
-    if (letter === null) return;
-    const known = this.stored.letters.find(({ topic }) => topic === letter.topic);
+    if (deadLetter === null) return;
+    const known = this.stored.letters.find(({ topic }) => topic === deadLetter.topic);
     const others = this.stored.letters.filter((each) => each !== known).slice(
       1 - DEAD_LETTER_TOPICS_MAX,
     );
     this.stored.letters = [...others, {
-      topic: letter.topic,
-      from: Math.min(letter.offset, known?.from ?? Infinity),
+      topic: deadLetter.topic,
+      from: Math.min(deadLetter.offset, known?.from ?? Infinity),
       count: (known?.count ?? 0) + 1,
-      // The topic may have been deleted and created again, and then its offsets repeat.
-      redriven: known?.redriven.filter((offset) => offset !== letter.offset) ?? [],
+      // Offsets are reused if the topic was deleted and re-created.
+      redriven: known?.redriven.filter((offset) => offset !== deadLetter.offset) ?? [],
     }];
   }
 
   /**
-   * Lets a finished message wait again, with all its attempts. "later": there is no room, or the message is still dying.
-   * ⛔ Then it would be finished right after this, and the job would be lost.
+   * Makes a completed message available again, with its delivery count reset. Returns "later" if there is no capacity
+   * or the message is still archiving. ⛔ In that case it would be completed right afterwards, and so be lost.
    */
-  revive(offset: number): "done" | "needless" | "later" {
+  restore(offset: number): "done" | "needless" | "later" {
     const run = this.runAt(offset);
     if (run !== undefined && run.cause !== null) return "later";
     if (run !== undefined || offset >= this.stored.next) return "needless";
-    if (this.room === 0) return "later";
+    if (this.capacity === 0) return "later";
     this.#insert(this.#indexOf(offset), { ...NO_RUN, first: offset, end: offset + 1 });
     return "done";
   }
 
-  /** The index of the first run that ends behind the offset. */
+  /** Returns the index of the first run that ends after the offset. */
   #indexOf(offset: number): number {
     const { runs } = this.stored;
     return bisect(runs.length, (at) => runs[at]!.end <= offset);
@@ -607,7 +608,7 @@ export class QueueState {
     this.#count(run, 1);
   }
 
-  /** Replaces what the runs have within the span by what `change` makes of it. */
+  /** Replaces the part of each run that overlaps the span with the result of `change`. */
   #change(span: Span, change: (run: Run) => Run[]): void {
     if (span.first >= span.end) return;
     const { runs } = this.stored;
@@ -642,7 +643,7 @@ function isWaiting({ cause, lease }: Run): boolean {
   return lease === null && cause === null;
 }
 
-/** Whether a worker can get the run now. */
+/** Whether the run is available for delivery. */
 export function isDue(run: Run, { dateMs }: CurrentTime): boolean {
   return isWaiting(run) && run.dateMs <= dateMs;
 }

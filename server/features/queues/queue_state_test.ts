@@ -15,41 +15,41 @@ const DATE_MS = 1_800_000_000_000;
 
 const momentAt = (nowMs: number): CurrentTime => ({ nowMs, dateMs: DATE_MS + nowMs });
 const leaseOf = (holder: string, untilMs: number): Lease => (
-  { holder, worker: "", untilMs, isPortable: true, isKept: false }
+  { holder, worker: "", untilMs, isPortable: true, isPersistent: false }
 );
 const offsetsIn = ({ end, first }: { first: number; end: number }) =>
   Array.from({ length: end - first }, (_, at) => first + at);
 
-/** What the naive queue knows of one message. */
+/** The reference model's state of one message. */
 interface Naive {
   state: "waiting" | "taken" | "dying" | "finished";
   attempts: number;
   dueMs: number;
   holder: string;
   untilMs: number;
-  isKept: boolean;
-  /** How each holder's last lease has ended, as far as this leader knows. */
+  isPersistent: boolean;
+  /** How each holder's last lease ended under the current leader. */
   endings: Map<string, string>;
-  /** The holder whose lease ended without an acknowledgement, if that was the last attempt that counted. */
-  lapsed: string | null;
+  /** The holder whose lease expired, if that was the last counted attempt. */
+  expiredLease: string | null;
 }
 
-/** Does everything to a queue and to a list of all messages, and compares them. */
+/** Applies each operation to a queue and to a naive reference model, and compares them. */
 class Both {
   state = QueueState.at(0);
   nowMs = 0;
-  /** The last leader had dead jobs, and had looked at the offsets before this. */
+  /** The previous leader had dead-lettered messages, and had read up to this offset. */
   doubtBefore = 0;
-  /** Each seventh offset has no message, and each fifth is for later. */
+  /** Every seventh offset is a gap, and every fifth message is delayed. */
   readonly all: Naive[] = Array.from({ length: END }, (_, offset) => ({
     state: offset % 7 === 3 ? "finished" : "waiting",
     attempts: 0,
     dueMs: offset % 5 === 1 ? 30 : 0,
     holder: "",
     untilMs: 0,
-    isKept: false,
+    isPersistent: false,
     endings: new Map(),
-    lapsed: null,
+    expiredLease: null,
   }));
 
   take(holder: string, count: number): number {
@@ -68,27 +68,27 @@ class Both {
       for (const message of offsetsIn(span).map((offset) => this.all[offset]!)) {
         assert.ok(message.state === "waiting" && message.dueMs <= this.nowMs && count-- > 0);
         assert.equal(span.attempt, message.attempts + 1);
-        Object.assign(message, { state: "taken", holder, untilMs: lease.untilMs, isKept: false });
+        Object.assign(message, { state: "taken", holder, untilMs: lease.untilMs, isPersistent: false });
       }
     }
     assert.ok(this.all.filter(({ state }) => state === "taken").length <= POLICY.acquiredMax);
     return spans.length;
   }
 
-  acknowledge(said: Acknowledgement): void {
-    const { action, holder } = said;
-    const standings = offsetsIn(said).map((offset) => this.#standingOf(offset, said));
+  acknowledge(acks: Acknowledgement): void {
+    const { action, holder } = acks;
+    const standings = offsetsIn(acks).map((offset) => this.#standingOf(offset, acks));
     const taken = this.all.filter(({ state }) => state === "taken").length +
       standings.filter((standing) => standing === "late").length;
     const isValid = !standings.includes("lost") &&
       (action !== "extend" || taken <= POLICY.acquiredMax);
     const ms = action === "extend" ? 50 : undefined;
-    assert.equal(this.state.acknowledge({ ...said, ms }, momentAt(this.nowMs), POLICY), isValid);
+    assert.equal(this.state.acknowledge({ ...acks, ms }, momentAt(this.nowMs), POLICY), isValid);
     for (const [index, standing] of isValid ? standings.entries() : []) {
       if (standing === "repeated") continue;
-      const message = this.all[said.first + index]!, isLate = standing === "late";
+      const message = this.all[acks.first + index]!, isLate = standing === "late";
       if (action !== "extend") message.endings.set(holder, action);
-      if (isLate) message.lapsed = null;
+      if (isLate) message.expiredLease = null;
       if (isLate && action === "release") continue;
       if (isLate) message.attempts--;
       if (action === "accept") message.state = "finished";
@@ -96,7 +96,7 @@ class Both {
       else if (action !== "extend") this.#fail(message, action === "reject");
       else {
         const untilMs = this.nowMs + 50;
-        Object.assign(message, { state: "taken", holder, untilMs, isKept: true, dueMs: 0 });
+        Object.assign(message, { state: "taken", holder, untilMs, isPersistent: true, dueMs: 0 });
       }
     }
   }
@@ -104,7 +104,7 @@ class Both {
   #standingOf(offset: number, { action, holder }: Acknowledgement) {
     const message = this.all[offset]!, ending = message.endings.get(holder);
     if (message.state === "taken" && message.holder === holder) return "held";
-    const isLapsed = message.lapsed === holder || (action === "accept" && ending === "lapse");
+    const isLapsed = message.expiredLease === holder || (action === "accept" && ending === "lapse");
     if (message.state === "waiting" && isLapsed) return "late";
     const isFinished = message.state === "finished" && offset < this.state.stored.next;
     const isInDoubt = offset < this.doubtBefore;
@@ -114,7 +114,7 @@ class Both {
 
   #fail(message: Naive, isLast: boolean): void {
     message.state = ++message.attempts >= POLICY.attemptsMax || isLast ? "dying" : "waiting";
-    message.lapsed = null;
+    message.expiredLease = null;
     message.dueMs = this.nowMs + POLICY.delayMs(message.attempts);
   }
 
@@ -123,7 +123,7 @@ class Both {
     for (const message of this.all) {
       if (message.state !== "taken" || message.untilMs > this.nowMs) continue;
       this.#fail(message, false);
-      message.endings.set(message.lapsed = message.holder, "lapse");
+      message.endings.set(message.expiredLease = message.holder, "lapse");
     }
   }
 
@@ -134,9 +134,9 @@ class Both {
     const hasDead = this.all.some(({ state }) => state === "dying");
     this.doubtBefore = hasDead ? this.state.stored.next : 0;
     for (const message of this.all) {
-      if (message.state === "taken" && !message.isKept) message.state = "waiting";
+      if (message.state === "taken" && !message.isPersistent) message.state = "waiting";
       message.endings.clear();
-      message.lapsed = null;
+      message.expiredLease = null;
     }
   }
 
@@ -159,19 +159,19 @@ const STEP = fc.oneof(
     first: fc.nat(20),
     length: fc.integer({ min: 1, max: 2 }),
     action: fc.constantFrom("accept", "release", "return", "reject", "extend"),
-  }).map((said) => (both: Both) => both.acknowledge({ ...said, end: said.first + said.length })),
+  }).map((acks) => (both: Both) => both.acknowledge({ ...acks, end: acks.first + acks.length })),
   fc.nat(12).map((ms) => (both: Both) => both.wait(ms)),
   fc.constant((both: Both) => both.changeLeader()),
 );
 
-Deno.test("QueueState does what a list of all messages does, also across records", () => {
+Deno.test("QueueState matches the reference model, also after encoding and decoding", () => {
   fc.assert(fc.property(fc.array(STEP, { minLength: 40, maxLength: 120 }), (steps) => {
     const both = new Both();
     for (const step of steps) {
       step(both);
       both.compare();
     }
-    // Workers that never answer end all of them.
+    // Lease expiry eventually completes all messages.
     for (let round = 0; round < 30; round++, both.wait(100)) while (both.take("c", 5) >= 0);
     assert.deepEqual(both.all.filter(({ state }) => state === "waiting" || state === "taken"), []);
   }));
@@ -184,7 +184,7 @@ function takeFrom(state: QueueState, end: number, { dateMs = 0 } = {}) {
   return state.take({ ...read, messages: [{ ...read, dateMs }] }, wanted, { at, policy: POLICY });
 }
 
-Deno.test("QueueState goes on while one job is held, and its record stays short", () => {
+Deno.test("QueueState makes progress while one message is held, and its state record stays small", () => {
   const state = QueueState.at(0);
   takeFrom(state, 1);
   while (state.stored.next <= 100_000) {
@@ -196,7 +196,7 @@ Deno.test("QueueState goes on while one job is held, and its record stays short"
   assert.ok(state.holds({ first: 0, end: 1, holder: "a", action: "accept" }));
 });
 
-Deno.test("QueueState passes no message when too many are delayed", () => {
+Deno.test("QueueState skips no message when too many are delayed", () => {
   const state = QueueState.at(0);
   assert.deepEqual(takeFrom(state, 2 * WAITING_MAX, { dateMs: DATE_MS + 5 }), []);
   assert.equal(state.stored.next, WAITING_MAX);
@@ -205,7 +205,7 @@ Deno.test("QueueState passes no message when too many are delayed", () => {
   assert.deepEqual(state.nextToRead(2 * WAITING_MAX, momentAt(5), POLICY), { first: 0, end: 4000 });
 });
 
-Deno.test("QueueState counts what is deleted unfinished, but not what a worker has", () => {
+Deno.test("QueueState counts deleted pending messages as lost, except acquired ones", () => {
   const state = QueueState.at(0);
   takeFrom(state, 2);
   takeFrom(state, 5, { dateMs: DATE_MS + 5 });
@@ -214,14 +214,14 @@ Deno.test("QueueState counts what is deleted unfinished, but not what a worker h
   assert.equal(state.skipTo(9), 0);
 });
 
-Deno.test("QueueState.revive() waits until a dying message is finished", () => {
+Deno.test("QueueState.restore() waits until an archiving message is complete", () => {
   const state = QueueState.at(0);
   takeFrom(state, 1);
   state.acknowledge({ first: 0, end: 1, holder: "a", action: "reject" }, momentAt(0), POLICY);
-  assert.equal(state.revive(0), "later");
-  state.bury(0, state.runAt(0)!, { topic: "dlq.t", offset: 4 });
+  assert.equal(state.restore(0), "later");
+  state.archive(0, state.runAt(0)!, { topic: "dlq.t", offset: 4 });
   assert.deepEqual(state.stored.letters, [{ topic: "dlq.t", from: 4, count: 1, redriven: [] }]);
-  assert.deepEqual([state.revive(0), state.revive(0), state.revive(1)], [
+  assert.deepEqual([state.restore(0), state.restore(0), state.restore(1)], [
     "done",
     "needless",
     "needless",
@@ -229,10 +229,10 @@ Deno.test("QueueState.revive() waits until a dying message is finished", () => {
   assert.equal(state.runAt(0)!.attempts, 0);
 });
 
-Deno.test("QueueState counts a delay from the latest that the date may be", () => {
+Deno.test("QueueState adds the clock uncertainty to a delay", () => {
   const state = QueueState.at(0);
   takeFrom(state, 1);
-  const said = { first: 0, end: 1, holder: "a", action: "release", ms: 3000 } as const;
-  state.acknowledge(said, { ...momentAt(0), clockUncertaintyMs: () => 220 }, POLICY);
+  const acks = { first: 0, end: 1, holder: "a", action: "release", ms: 3000 } as const;
+  state.acknowledge(acks, { ...momentAt(0), clockUncertaintyMs: () => 220 }, POLICY);
   assert.equal(state.runAt(0)!.dateMs, DATE_MS + 3220);
 });

@@ -1,86 +1,86 @@
 /**
- * The values that a queue's state, its lists and its records share.
+ * The types that a queue's state machine, delay lists and state records share.
  *
  * @module
  */
 
-/** Offsets from `first` up to `end`, without that. */
+/** The half-open range of offsets `[first, end)`. */
 export interface Span {
   readonly first: number;
   readonly end: number;
 }
 
-/** Who has messages, and until when. */
+/** A worker's time-limited lock on messages. */
 export interface Lease {
-  /** Only who names it can end the lease: a part of the receipt, or the id of a share group's member. */
+  /** The token that is required to acknowledge: part of the receipt, or the id of a share group member. */
   readonly holder: string;
-  /** For reports. */
+  /** The worker's name, for reports. */
   readonly worker: string;
-  /** The share session that it came through. A member has one at each node. */
+  /** The share session that acquired the messages. A member has one session per node. */
   readonly session?: string | undefined;
-  /** The take that another node has forwarded, and may cancel (`forwarded_takes.ts`). Not stored. */
+  /** The id of the forwarded take request, for cancellation (`forwarded_takes.ts`). Not persisted. */
   readonly takeId?: string | undefined;
-  /** By the steady clock. */
+  /** Expiry time, on the monotonic clock. */
   readonly untilMs: number;
-  /** Its holder can name it to another leader. Kafka's clients don't. */
+  /** Whether the holder can use the lease with another leader. Kafka clients can't. */
   readonly isPortable: boolean;
-  /** It is in the records, so the next leader goes on with it. */
-  readonly isKept: boolean;
+  /** Whether the lease is written to state records, so that the next leader honors it. */
+  readonly isPersistent: boolean;
 }
 
-/** Adjacent messages that aren't finished. It is taken if it has a lease, dying if it has a cause, and waits otherwise. */
+/** Consecutive pending messages in one state: acquired if `lease` is set, archiving if `cause` is set, else waiting. */
 export interface Run extends Span {
-  /** Attempts that have ended. */
+  /** Number of completed delivery attempts. */
   readonly attempts: number;
-  /** Waiting: not before this date; 0: at once. Dying: the date of its death. */
+  /** For a waiting run, the due time, or 0 if it has no delay. For an archiving run, the time of the failure. */
   readonly dateMs: number;
   readonly lease: Lease | null;
   readonly cause: string | null;
-  /** The lease of the last attempt, if it ended without an acknowledgement. Not stored. */
-  readonly lapsed?: Lease | undefined;
-  /** Number of share sessions that held it when they closed in order. Not stored. */
+  /** The lease of the previous attempt, if it ended without an acknowledgement. Not persisted. */
+  readonly expiredLease?: Lease | undefined;
+  /** Number of share sessions that closed gracefully while they held the run. Not persisted. */
   readonly closes?: number;
 }
 
-/** What the queue's settings say. */
+/** The queue settings that the state machine uses. */
 export interface QueuePolicy {
   readonly attemptsMax: number;
-  /** Messages that may be taken at the same time. */
+  /** Maximum number of messages that are acquired at the same time. */
   readonly acquiredMax: number;
-  /** Without them, a message that dies is finished at once. */
+  /** Whether the queue has a dead-letter topic. Without one, a message that fails permanently is dropped. */
   readonly hasDeadLetters: boolean;
-  /** How long a message waits after so many attempts, milliseconds. */
+  /** Returns the backoff after the given number of attempts, in milliseconds. */
   delayMs(attempts: number): number;
 }
 
-/** A moment. Leases follow the steady clock. Delays are dates, since they outlive the leader. */
+/** The current time. Leases use the monotonic clock. Delays use wall-clock time, because they outlive the leader. */
 export interface CurrentTime {
   readonly nowMs: number;
-  /** The earliest that the date may be, milliseconds since 1970. */
+  /** Lower bound of the wall-clock time, in milliseconds since the Unix epoch. */
   readonly dateMs: number;
-  /** How much later it may be, milliseconds. Absent: it is exact. */
+  /** Returns how much later the true time may be, in milliseconds. Default: 0. */
   readonly clockUncertaintyMs?: () => number;
 }
 
-/** A place in the order in which messages leave lists. */
+/** The sort key of delay lists: due time, then offset. */
 export interface ListKey {
   readonly dateMs: number;
   readonly first: number;
 }
 
-/** What a record says of one list. */
+/** The descriptor of one delay list in a state record. */
 export interface StoredList {
-  /** Where its part 0 is. */
+  /** The location of part 0. */
   segment: number;
   position: number;
   readonly parts: number;
-  /** The mark has passed all parts before this one. */
+  /** Index of the current part. The watermark has passed all earlier parts. */
   part: number;
-  /** Its parts, until a committed record names it. */
+  /** The encoded parts, until a committed state record references the list. */
   unsaved: readonly Uint8Array[] | null;
-  /** Messages that the mark hasn't passed. */
+  /** Number of messages that the watermark hasn't passed. */
   left: number;
-  /** None of these is before this key, after this date, or before this offset. */
+  /** Bounds of the remaining messages: smallest key, latest due time, and lowest offset. */
   head: ListKey;
   readonly lastMs: number;
   readonly lowestOffset: number;

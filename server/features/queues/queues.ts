@@ -1,5 +1,5 @@
 /**
- * What clients do with queues, at any node: `broker.queues`. It asks the leaders of the partitions.
+ * The queue API, `broker.queues`. It runs on any node, and routes requests to the partition leaders.
  *
  * @module
  */
@@ -44,8 +44,8 @@ import type {
   PendingMessage,
   RedriveOutcome,
   RedriveResult,
-  TakeHere,
-  Wanted,
+  LocalTakeRequest,
+  AcquireRequest,
 } from "./queue_messages.ts";
 import { type QueueReport, queueReport } from "./queue_reports.ts";
 import { type ChangeEndpoint, QUEUE_RPC, serveQueues } from "./queue_rpc.ts";
@@ -61,81 +61,81 @@ import { PROMPT_START_MS } from "./queue_start.ts";
 import type { Acknowledgement } from "./queue_state.ts";
 import type { Span } from "./queue_types.ts";
 
-/** Characters in the name of a queue. */
+/** Maximum length of a queue name, in characters. */
 export const QUEUE_NAME_CHARS_MAX = 255;
-/** A waiting worker asks all leaders again after this time, milliseconds: the partitions may have other ones. */
+/** Interval at which a long poll queries all leaders again, in milliseconds. Leadership may have moved. */
 const RECHECK_MS = 2000;
-/** How long a worker waits for a partition that can't serve it, if it gets nothing else, milliseconds. */
-const PATIENCE_MS = REQUEST_TIMEOUT_MS;
-/** Before it tries that partition again. */
+/** Time for which a take request without messages retries an unavailable partition, in milliseconds. */
+const UNAVAILABLE_TIMEOUT_MS = REQUEST_TIMEOUT_MS;
+/** Backoff between those retries. */
 const BACKOFF = new Backoff({ minMs: 2, maxMs: 250 });
 /**
- * Waits of a member that must acknowledge other jobs first, milliseconds. The first is for the acknowledgements in the same
- * request. After the last it gets an empty response, since its next acknowledgements wait behind this fetch.
+ * Retry delays for a member that must first acknowledge other messages, in milliseconds. The first covers
+ * acknowledgements in the same request. Then the response is empty, because later ones are queued behind this fetch.
  */
 const ISOLATION_WAITS_MS = [2, 50];
-/** A take that has jobs waits this long for another node, milliseconds. Their leases are running. */
+/** Maximum wait for another node once a request has messages, in milliseconds. Their leases are already running. */
 const FILL_WAIT_MS_MAX = 250;
-/** Partitions that one call changes at a time. */
+/** Maximum number of partitions that one call changes concurrently. */
 const PARTITION_LIMIT = { concurrency: 64 };
-/** Partitions whose unfinished messages are shown together. */
-const SHOWN_PARTITIONS_MAX = 4;
-const EACH_BY_ITSELF = { isAllOrNothing: false };
+/** Maximum number of partitions in one listing of pending messages. */
+const LISTED_PARTITIONS_MAX = 4;
+const INDEPENDENT_ACKS = { isAllOrNothing: false };
 
-/** The caller, whose share and quota count what the call creates and stores. Default: nobody. */
+/** The user whose fair share and quota are charged for what the call creates and stores. Default: none. */
 export interface Owned {
   readonly owner?: string;
 }
 
-/** The user whose rights the settings of dead letters depend on (`DeadLetterSettingChange.user`). */
-interface Chosen {
+/** The user whose ACLs authorize the dead-letter settings (`DeadLetterSettingChange.user`). */
+interface WithAuthorizer {
   readonly chooser?: string | null;
 }
 
-/** Names a queue. */
+/** Identifies a queue. */
 export interface QueueName extends Owned {
   readonly queue: string;
   readonly topic: string;
 }
 
-/** The same in one partition. */
+/** Identifies one partition of a queue. */
 export interface QueuePartition extends QueueName {
   readonly partition: number;
 }
 
-/** What a worker asks for. A queue that doesn't exist is created, unless {@link Queues.rejectionOf} objects. */
+/** A worker's request for messages. It creates a missing queue, unless {@link Queues.rejectionOf} forbids that. */
 export interface TakeRequest
-  extends Omit<Wanted, "bytesMax" | "delivered" | "isBusy" | "takeId">, Owned {
+  extends Omit<AcquireRequest, "bytesMax" | "delivered" | "isBusy" | "takeId">, Owned {
   readonly queue: string;
-  /** Is asked again after each wait: memory may be short by then. */
+  /** Returns the response size limit. It is called again after each wait, because available memory changes. */
   readonly bytesMax: () => number;
-  /** `partitions`: `null` for all. */
+  /** The topics to consume. `partitions` is `null` for all partitions. */
   readonly topics: readonly { topic: string; partitions: readonly number[] | null }[];
-  /** How long to wait if there is nothing, milliseconds. */
+  /** Maximum time to wait if no message is available, in milliseconds. */
   readonly waitMs: number;
-  /** Each of them ends the wait. Jobs that were taken meanwhile are given back. */
+  /** Any of these signals cancels the request. Messages that it has already acquired are released. */
   readonly signals: readonly AbortSignal[];
 }
 
-/** What a worker gets of one partition. */
+/** The messages that a worker has acquired from one partition. */
 export interface Taken extends AcquiredMessages {
   readonly topic: string;
 }
 
-/** A queue at a node that had nothing. */
+/** A node that had no messages for a queue, and the queue's version there. */
 interface EmptyPartition {
   readonly node: number;
   readonly id: number;
   readonly version: number;
 }
 
-/** A call that waits at another node, for all workers that wait here. */
+/** A long poll on another node, which all local workers of the queue share. */
 interface RemoteWait {
   readonly version: number;
   readonly waiting: Set<() => void>;
 }
 
-/** What {@link Queues} needs. */
+/** Dependencies of {@link Queues}. */
 export interface QueuesParts extends Pick<QueueParts, "dates" | "logger"> {
   readonly clock: Clock;
   readonly random: Random;
@@ -147,15 +147,15 @@ export interface QueuesParts extends Pick<QueueParts, "dates" | "logger"> {
   readonly isLive: (node: number) => boolean;
 }
 
-/** One per node. */
+/** Implements the queue operations for all client protocols, which call it through the broker. */
 export class Queues {
   readonly #parts: QueuesParts;
   readonly #rpc: ReturnType<typeof serveQueues>;
-  /** By node and queue. */
+  /** Keyed by node id and queue id. */
   readonly #remoteWaits: Map<string, RemoteWait> = new Map();
-  /** Number of partitions of each queue that this node is creating, by topic and name. */
+  /** The partition count of each queue whose creation is in flight, keyed by topic and name. */
   readonly #proposed: Map<string, number> = new Map();
-  /** Counts takes, so that each begins at another node. */
+  /** Request counter, used to choose the first node round-robin. */
   #turn = 0;
 
   constructor(parts: QueuesParts) {
@@ -163,21 +163,21 @@ export class Queues {
     this.#rpc = serveQueues(parts);
   }
 
-  /** Who the caller is, if it may work on the queues of this name. Nobody, where no rights are checked. */
+  /** Returns the calling user, if it is authorized for queues with this name. Empty when authorization is off. */
   workerOf(_queue: string): string {
     return "";
   }
 
-  /** A holder that no other take has, in any queue: 16 characters. */
+  /** Returns a random 16-character lease holder, unique across all queues. */
   newLeaseHolder(): string {
     const part = () => this.#parts.random.nextU32().toString(16).padStart(8, "0");
     return part() + part();
   }
 
   /**
-   * Takes messages for a time.
+   * Acquires messages under a lease.
    *
-   * @throws {UnavailableError} if there are none, and some partition can't be asked.
+   * @throws {UnavailableError} if no message was acquired and a partition is unavailable.
    * @throws {UnknownQueueError} See {@link rejectionOf}.
    */
   async take(request: TakeRequest): Promise<Taken[]> {
@@ -187,7 +187,7 @@ export class Queues {
       const round =
         await (request.isPortable ? this.#takeOnce(request) : this.#takeShared(request));
       if (round === null) break;
-      const { empty, isCut, problem, taken } = round;
+      const { empty, isPartial, problem, taken } = round;
       if (taken.length > 0 && !request.signals.some(isAborted)) return taken;
       if (taken.length > 0) return await this.giveBack(request, taken).then(() => []);
       const nowMs = clock.nowMs();
@@ -195,11 +195,11 @@ export class Queues {
       failingMs = problem === null ? Infinity : Math.min(failingMs, nowMs);
       failures = problem === null ? 0 : failures + 1;
       const retryMs = problem === null ? 1 : BACKOFF.delayMs(failures, random);
-      // A share group's member gets its answer in time. It asks again by itself.
-      const patienceMs = request.isPortable ? PATIENCE_MS : 0;
-      if (leftMs <= 0 && nowMs - failingMs >= patienceMs) throw new UnavailableError(problem!);
-      if (leftMs <= 0 && problem === null && (!isCut || nowMs - startMs > patienceMs)) break;
-      if (isCut) await sleep(clock, retryMs);
+      // A share fetch must return within its wait time. The client retries on its own.
+      const timeoutMs = request.isPortable ? UNAVAILABLE_TIMEOUT_MS : 0;
+      if (leftMs <= 0 && nowMs - failingMs >= timeoutMs) throw new UnavailableError(problem!);
+      if (leftMs <= 0 && problem === null && (!isPartial || nowMs - startMs > timeoutMs)) break;
+      if (isPartial) await sleep(clock, retryMs);
       else {
         const waitMs = problem === null ? Math.min(leftMs, RECHECK_MS) : retryMs;
         await this.#awaitWork(empty, { ...request, waitMs });
@@ -209,8 +209,8 @@ export class Queues {
   }
 
   /**
-   * Returns the jobs of a {@link take} whose response will not be sent. ⛔ Q19: they keep their attempts.
-   * Never rejects: a job that is not returned now comes back when its lease ends.
+   * Releases the messages of a {@link take} whose response will not be sent. ⛔ Q19: no delivery attempt is counted.
+   * Never rejects: if a release fails, the message is redelivered when its lease expires.
    */
   async giveBack(
     { holder, owner = "", queue }: Pick<TakeRequest, "holder" | "owner" | "queue">,
@@ -221,13 +221,13 @@ export class Queues {
         this.acknowledge(
           { owner, queue, topic, partition },
           returnsOf(spans, holder),
-          EACH_BY_ITSELF,
+          INDEPENDENT_ACKS,
         )
       ),
     );
   }
 
-  /** {@link #takeOnce} for a share group's member. `null`: it must acknowledge other jobs first. */
+  /** {@link #takeOnce} for a share group member. Returns `null` if it must first acknowledge other messages. */
   async #takeShared(request: TakeRequest) {
     const { clock, isolation } = this.#parts, { holder, queue, session } = request;
     const leaseMs = request.leaseMs ?? this.#leaseMsOf(queue);
@@ -250,10 +250,10 @@ export class Queues {
     return this.settings({ queue, topic: "" }, { isShareGroup: true }).leaseMs;
   }
 
-  /** Asks one leader after the other, until the worker has enough. */
+  /** Queries the leaders in order, until the request is satisfied. */
   async #takeOnce(request: TakeRequest, { isBusy = false } = {}) {
     const { holder, isPortable, leaseMs, onBorrowed, owner = "", queue, session, worker } = request;
-    const asked: { node: number; info: QueueInfo; partitions: readonly number[] | null }[] = [];
+    const targets: { node: number; info: QueueInfo; partitions: readonly number[] | null }[] = [];
     for (const { partitions, topic } of request.topics) {
       const info = this.#find({ queue, topic }) ??
         await this.#create({ queue, topic }, {
@@ -261,23 +261,23 @@ export class Queues {
           isExplicit: false,
           owner,
         });
-      for (const node of this.#leadersOf(topic, partitions)) asked.push({ node, info, partitions });
+      for (const node of this.#leadersOf(topic, partitions)) targets.push({ node, info, partitions });
     }
     const round = {
       taken: [] as Taken[],
       empty: [] as EmptyPartition[],
-      isCut: false,
+      isPartial: false,
       isDeferred: false,
     };
     let problem: string | null = null;
     const bytesMax = Math.min(request.bytesMax(), READ_BYTES_MAX);
     const delivery = { count: request.count, delivered: 0, bytesMax };
     const turn = this.#turn++;
-    for (let i = 0; i < asked.length && hasCapacity(delivery); i++) {
-      const { info: { id, topic }, node, partitions } = asked[(turn + i) % asked.length]!;
+    for (let i = 0; i < targets.length && hasCapacity(delivery); i++) {
+      const { info: { id, topic }, node, partitions } = targets[(turn + i) % targets.length]!;
       const wanted = {
         id,
-        payer: owner,
+        quotaOwner: owner,
         partitions,
         holder,
         isBusy,
@@ -291,16 +291,16 @@ export class Queues {
         bytesMax: delivery.bytesMax,
       };
       try {
-        const answer = await this.#takeAt(node, wanted);
-        if (answer === null) break;
-        for (const some of answer.taken) {
+        const response = await this.#takeAt(node, wanted);
+        if (response === null) break;
+        for (const some of response.taken) {
           round.taken.push(Object.assign(some, { topic }));
           addTo(delivery, some);
         }
-        round.empty.push({ node, id, version: answer.version });
-        round.isCut ||= answer.isCut;
-        round.isDeferred = answer.isDeferred;
-        problem ??= answer.problem;
+        round.empty.push({ node, id, version: response.version });
+        round.isPartial ||= response.isPartial;
+        round.isDeferred = response.isDeferred;
+        problem ??= response.problem;
         if (round.isDeferred) break;
       } catch (error) {
         problem ??= wireMessage(error);
@@ -309,13 +309,13 @@ export class Queues {
     return { ...round, problem };
   }
 
-  /** `null`: the node is too slow for a delivery that has jobs already. */
-  #takeAt(node: number, wanted: TakeHere): Promise<LocallyAcquired | null> {
+  /** Acquires messages on one node. Returns `null` if the delivery already has messages and the node is too slow. */
+  #takeAt(node: number, wanted: LocalTakeRequest): Promise<LocallyAcquired | null> {
     const { forwarded, isLive, led, routes } = this.#parts;
     if (node === routes.nodeId) return led.take(wanted);
     const waitMs = wanted.delivered > 0 ? FILL_WAIT_MS_MAX : null;
     if (isLive(node)) return forwarded.take(node, { wanted, waitMs });
-    throw new UnavailableError(`node ${node}, which leads partitions of it, doesn't answer`);
+    throw new UnavailableError(`node ${node}, a partition leader of the queue, is unavailable`);
   }
 
   #leadersOf(topic: string, indexes: readonly number[] | null): number[] {
@@ -327,18 +327,18 @@ export class Queues {
   }
 
   async #awaitWork(
-    places: readonly EmptyPartition[],
+    targets: readonly EmptyPartition[],
     { signals, waitMs }: Pick<TakeRequest, "signals" | "waitMs">,
   ): Promise<void> {
     if (signals.some(isAborted)) return;
     const { clock, led, routes } = this.#parts;
     const { promise, resolve } = Promise.withResolvers<void>();
     const wake = () => resolve();
-    const cancels = places.map((place) =>
-      place.node === routes.nodeId ? led.onWork(place, wake) : this.#onRemoteWork(place, wake)
+    const cancels = targets.map((target) =>
+      target.node === routes.nodeId ? led.onWork(target, wake) : this.#onRemoteWork(target, wake)
     );
     await withLimit(clock, waitMs, untilAborted(signals, promise));
-    wake(); // removes the listeners of the signals
+    wake(); // removes the abort listeners
     for (const cancel of cancels) cancel();
   }
 
@@ -359,28 +359,28 @@ export class Queues {
     return () => wait.waiting.delete(wake);
   }
 
-  /** Does what workers say. Resolves when that is committed, with whether each acknowledgement counts. */
+  /** Applies acknowledgements. Resolves when they are committed, with whether each one was valid. */
   acknowledge(
-    place: QueuePartition,
-    said: readonly Acknowledgement[],
+    target: QueuePartition,
+    acks: readonly Acknowledgement[],
     options: { isAllOrNothing: boolean },
   ): Promise<boolean[]> {
-    const leaseMs = () => this.#leaseMsOf(place.queue);
-    this.#parts.isolation.onAcknowledged(place, { said, leaseMs });
-    return this.#change(place, this.#rpc.acknowledge, [said, options]);
+    const leaseMs = () => this.#leaseMsOf(target.queue);
+    this.#parts.isolation.onAcknowledged(target, { acks, leaseMs });
+    return this.#change(target, this.#rpc.acknowledge, [acks, options]);
   }
 
-  /** Ends all leases of a share session. Each counts as an attempt, unless `isOrderly`: the member has closed it. */
-  releaseAll(place: QueuePartition, session: string, { isOrderly = false } = {}): Promise<void> {
-    return this.#change(place, this.#rpc.releaseAll, [session, { isOrderly }]);
+  /** Releases all leases of a share session. Each counts as an attempt, unless the member closed it (`isGraceful`). */
+  releaseAll(target: QueuePartition, session: string, { isGraceful = false } = {}): Promise<void> {
+    return this.#change(target, this.#rpc.releaseAll, [session, { isGraceful }]);
   }
 
-  /** Lets the queue go on at an offset, as if nothing from there on was ever taken. Returns the offset that it has got. */
-  reset(place: QueuePartition, offset: number): Promise<number> {
-    return this.#change(place, this.#rpc.reset, [offset]);
+  /** Resets the queue to an offset, and clears the delivery state from there on. Returns the effective offset. */
+  reset(target: QueuePartition, offset: number): Promise<number> {
+    return this.#change(target, this.#rpc.reset, [offset]);
   }
 
-  /** Lets the messages of dead letters wait again, in this queue only. `mayAppend`: the caller may write to the topic. */
+  /** Redrives dead letters into this queue only. `mayAppend` means that the caller may write to the source topic. */
   async redriveMessages(name: QueueName, { mayAppend = true } = {}): Promise<RedriveResult> {
     const reports = mustHaveReports(await this.#reportOf(name), null);
     const results = await mapConcurrently(
@@ -393,7 +393,7 @@ export class Queues {
     return { sent: sum("sent"), deleted: sum("deleted"), left: sum("left") };
   }
 
-  /** The same for the letter at this offset of the queue's dead-letter topic. */
+  /** Redrives the dead letter at one offset of the queue's dead-letter topic. */
   async redriveSingle(
     name: QueueName,
     { deadLetterOffset, mayAppend = true }: { deadLetterOffset: number; mayAppend?: boolean },
@@ -411,7 +411,7 @@ export class Queues {
     }]);
   }
 
-  /** A page of the dead letters that were not sent back, from this offset of the dead-letter topic on. */
+  /** Returns a page of pending dead letters, starting at offset `from` of the dead-letter topic. */
   async deadLetters(name: QueueName, { from }: { from: number }): Promise<PendingDeadLetters> {
     const search = await this.#deadLetterSearchOf(name), report = await this.#reportOf(name);
     mustHaveReports(report, null);
@@ -421,10 +421,10 @@ export class Queues {
   async #deadLetterSearchOf(name: QueueName): Promise<DeadLetterSearch> {
     const queue = await this.#mustFind(name);
     const topic = this.#parts.led.settingsOf(queue).valueOf(GROUP_SETTINGS.deadLetterTopic);
-    return { queue, topic, payer: name.owner ?? "" };
+    return { queue, topic, quotaOwner: name.owner ?? "" };
   }
 
-  /** Drops all waiting and delayed jobs, and returns how many there were when it began. Workers keep their jobs. */
+  /** Drops all waiting and delayed messages, and returns their initial count. Acquired messages are not affected. */
   async purge(name: QueueName): Promise<number> {
     const reports = mustHaveReports(await this.#reportOf(name), null)
       .filter(({ end, start }) => start < end);
@@ -436,11 +436,11 @@ export class Queues {
   }
 
   /**
-   * Moves the queue in one partition, or in all for `null`. Earlier jobs are finished, later messages are new jobs, and
-   * all leases end.
+   * Seeks in one partition, or in all if `partition` is `null`. Earlier messages are completed, later ones are
+   * delivered as new, and all leases end.
    *
-   * @throws {OffsetOutOfRangeError | UnavailableError} if nothing has changed.
-   * @throws {OutcomeUnknownError} if some partitions may have moved.
+   * @throws {OffsetOutOfRangeError | UnavailableError} if nothing was changed.
+   * @throws {OutcomeUnknownError} if the seek may have been applied to some partitions.
    */
   async seek(
     name: QueueName,
@@ -459,7 +459,7 @@ export class Queues {
     ));
   }
 
-  /** ⛔ Other errors say that nothing was done, which is untrue once one partition has changed. */
+  /** ⛔ After a partial success, throws {@link OutcomeUnknownError}, because other errors imply that nothing changed. */
   async #changeAll<T, R>(
     partitions: readonly T[],
     change: (partition: T) => Promise<R>,
@@ -474,8 +474,8 @@ export class Queues {
     } catch (error) {
       if (done === 0) throw error;
       throw new OutcomeUnknownError(
-        `only ${done} of ${partitions.length} partitions have confirmed the change ` +
-          `(${wireMessage(error)}): repeat the request`,
+        `only ${done} of ${partitions.length} partitions confirmed the change ` +
+          `(${wireMessage(error)}): retry the request`,
       );
     }
   }
@@ -484,31 +484,31 @@ export class Queues {
     return (await this.#reportsOf([await this.#mustFind(name)]))[0]!;
   }
 
-  /** The first messages that wait, are delayed, and are taken: of one partition, or of the first few that have any. */
+  /** Lists the first waiting, delayed and acquired messages of one partition, or of the first few that have any. */
   async unfinished(name: QueueName, partition: number | null): Promise<PendingMessage[]> {
     const [report] = await this.#reportsOf([await this.#mustFind(name)]);
-    const asked = report!.partitions
+    const targets = report!.partitions
       .filter((each) => each.partition === (partition ?? each.partition))
       .filter(({ delayed, taken, waiting }) => waiting + delayed + taken > 0)
-      .slice(0, SHOWN_PARTITIONS_MAX)
+      .slice(0, LISTED_PARTITIONS_MAX)
       .map(({ partition }) => this.#change({ ...name, partition }, this.#rpc.unfinished, []));
-    return (await Promise.all(asked)).flat();
+    return (await Promise.all(targets)).flat();
   }
 
-  /** Lets one of these be due at once, or die, whoever has it. Returns false if it isn't one of these any more. */
-  decide(place: QueuePartition, offset: number, action: "release" | "reject"): Promise<boolean> {
-    return this.#change(place, this.#rpc.decide, [offset, action]);
+  /** Releases or rejects a pending message, regardless of its lease. Returns false if it is no longer pending. */
+  decide(target: QueuePartition, offset: number, action: "release" | "reject"): Promise<boolean> {
+    return this.#change(target, this.#rpc.decide, [offset, action]);
   }
 
   async #change<Args, Result>(
-    place: QueuePartition,
+    target: QueuePartition,
     { handler, method }: ChangeEndpoint<Args, Result>,
     args: NoInfer<Args>,
   ): Promise<Result> {
     const { routes } = this.#parts;
-    const { id } = this.#find(place) ?? await this.#mustFind(place);
-    const partition = partitionName(place.topic, place.partition);
-    const change = { id, partition, payer: place.owner ?? "", args };
+    const { id } = this.#find(target) ?? await this.#mustFind(target);
+    const partition = partitionName(target.topic, target.partition);
+    const change = { id, partition, quotaOwner: target.owner ?? "", args };
     const { result } = await routes.callLeader(
       change.partition,
       ({ leader }, timeoutMs) =>
@@ -519,7 +519,7 @@ export class Queues {
     return result;
   }
 
-  /** Creates the queue unless it exists, also after a deletion. `isShareGroup`: with Kafka's defaults. */
+  /** Creates the queue if it doesn't exist, even if it was deleted before. `isShareGroup` selects Kafka's defaults. */
   async create(
     name: QueueName,
     { isShareGroup, owner = "" }: { isShareGroup: boolean } & Owned,
@@ -528,13 +528,12 @@ export class Queues {
     const info = this.#find(name) ??
       await this.#create(name, { isShareGroup, isExplicit: true, owner });
     if (isShareGroup || info.fromMs !== null) return;
-    // ⛔ The caller relies on it that all later messages are jobs. A leader that hears late must go by their timestamps.
+    // ⛔ The caller expects all later messages to be delivered. A leader that starts late has to rely on timestamps.
     const [report] = await this.#reportsOf([info]);
     if (report!.unavailable === 0) return;
     throw new UnavailableError(
-      `${
-        report!.unavailable
-      } partitions of ${name.topic} don't answer: the queue may not have begun there`,
+      `${report!.unavailable} partitions of ${name.topic} are unavailable: ` +
+        "the queue may not have a start offset in them yet",
     );
   }
 
@@ -548,15 +547,15 @@ export class Queues {
   ): Promise<QueueInfo> {
     const { clock, dates, logger, routes } = this.#parts;
     const mustBeAllowed = () => {
-      const refusal = isExplicit
+      const rejection = isExplicit
         ? null
         : this.rejectionOf({ queue: name, topic }, { isShareGroup });
-      if (refusal !== null) throw new UnknownQueueError(refusal);
+      if (rejection !== null) throw new UnknownQueueError(rejection);
     };
-    mustBeName(name);
+    mustBeValidName(name);
     if (isInternal(topic)) throw new UnknownTopicError(topic);
-    // ⛔ The settings say where it begins, and may just have been changed through another node.
-    await routes.refresh(`queue ${name} is not known here`);
+    // ⛔ The settings determine the start offset, and may just have been changed through another node.
+    await routes.refresh(`queue ${name} not found in local metadata`);
     const { topicEpoch, topic: { partitions } } = await routes.mustFindPartition(topic);
     const createdMs = Math.max(0, Math.floor(dates().earliestMs));
     const promptUntilMs = clock.nowMs() + PROMPT_START_MS;
@@ -580,24 +579,24 @@ export class Queues {
         createdMs,
         isExplicit,
       }).finally(onProposed);
-      mustBeAllowed(); // it may have been created and deleted meanwhile
-      if (!isExplicit) logger.log("info", "a worker created a queue", { topic, queue: name });
+      mustBeAllowed(); // the queue may have been created and deleted in the meantime
+      if (!isExplicit) logger.log("info", "auto-created a queue", { topic, queue: name });
     }
     const info = this.#find({ queue: name, topic });
     if (info === undefined) throw new UnknownTopicError(topic);
-    // Each leader notes where its partitions end now.
+    // The report makes each leader record its current end offsets as the queue's start offsets.
     if (info.fromMs === null && (await this.#reportsOf([info]))[0]!.unavailable > 0) {
       await sleep(clock, Math.max(0, promptUntilMs - clock.nowMs()));
     }
     return info;
   }
 
-  /** Returns the function to call when the queue's proposal has ended. @throws {ShareFullError} */
+  /** Reserves capacity for a new queue. Returns a function to call when the proposal ends. @throws {ShareFullError} */
   #reserveCapacity(
     queue: { name: string; owner: string; topic: string; partitions: number },
   ): () => void {
     const { metadata: { state: { queues } }, routes: { memory } } = this.#parts;
-    // Many workers may create the same queue at once.
+    // Many workers may create the same queue concurrently.
     const key = JSON.stringify([queue.topic, queue.name]);
     if (this.#proposed.has(key)) return () => {};
     const proposed = this.#proposed.values().reduce((sum, partitions) => sum + partitions, 0);
@@ -609,7 +608,7 @@ export class Queues {
     return () => this.#proposed.delete(key);
   }
 
-  /** Says why a take doesn't create this queue, as far as this node knows; `null`: it does, or the queue exists. */
+  /** Returns why a take request may not auto-create the queue, by local metadata. `null` if it may, or it exists. */
   rejectionOf(
     { queue, topic }: QueueName,
     { isShareGroup }: { isShareGroup: boolean },
@@ -618,7 +617,7 @@ export class Queues {
     return known === undefined ? null : queues.rejectionOf(known, { name: queue, isShareGroup });
   }
 
-  /** What holds for the queue as far as this node knows. `isShareGroup`: whose defaults, if there is no such queue. */
+  /** Returns the effective settings, by local metadata. `isShareGroup` selects the defaults for a missing queue. */
   settings(name: QueueName, { isShareGroup }: { isShareGroup: boolean }): QueueSettings {
     const { led, metadata, random } = this.#parts;
     const info = this.#find(name);
@@ -630,28 +629,28 @@ export class Queues {
     });
   }
 
-  /** The settings that were given to the queues of this name. */
+  /** Returns the explicit settings of the queues with this name. */
   async explicitSettings(name: string): Promise<Readonly<Record<string, string>>> {
     await this.#parts.routes.refresh("the settings may have changed");
     return this.#parts.metadata.state.queues.settings.get(name)?.settings ?? {};
   }
 
-  /** The names that were given settings. */
+  /** Returns the group names that have explicit settings. */
   async configured(): Promise<string[]> {
     await this.#parts.routes.refresh("the settings may have changed");
     const all = [...this.#parts.metadata.state.queues.settings.values()];
     return all.filter(({ settings }) => Object.keys(settings).length > 0).map(({ name }) => name);
   }
 
-  /** Changes the settings of all queues of this name. `changes`: from `parseSettings()`. */
+  /** Changes the settings of all queues with this name. `changes` is the result of `parseSettings()`. */
   async configure(
     name: string,
     changes: Readonly<Record<string, string | null>>,
-    { owner = "", chooser = owner || null }: Owned & Chosen = {},
+    { owner = "", chooser = owner || null }: Owned & WithAuthorizer = {},
   ): Promise<void> {
-    mustBeName(name);
+    mustBeValidName(name);
     const before = await this.explicitSettings(name);
-    // A user takes over another user's choice by setting the same value.
+    // Setting the same value again makes this user the one whose ACLs authorize it.
     const confirmed = (this.#parts.metadata.state.queues.settings.get(name)?.choices ?? [])
       .filter(({ setting, user }) => user !== chooser && Object.hasOwn(changes, setting))
       .map(({ setting }) => setting);
@@ -671,14 +670,14 @@ export class Queues {
   }
 
   /**
-   * Deletes the queue. The topic keeps its messages. Only {@link create} creates the queue again.
+   * Deletes the queue, but not the topic's messages. Only {@link create} can re-create it.
    *
-   * @param options `withSettings`: these go with the last queue of the name. `mayRejoin`: the share group has no
-   * members, and a new one may create the queue.
+   * @param options `withSettings` also deletes the settings, if this is the last queue with the name. `mayRejoin` lets
+   * a new member of the empty share group auto-create the queue.
    */
   async delete(
     name: QueueName,
-    { chooser = null, mayRejoin = false, withSettings }: Chosen & {
+    { chooser = null, mayRejoin = false, withSettings }: WithAuthorizer & {
       withSettings: boolean;
       mayRejoin?: boolean;
     },
@@ -696,7 +695,7 @@ export class Queues {
     } else if (info === undefined) throw unknownQueue(name);
   }
 
-  /** All queues, or those with this name or topic, by topic and name. */
+  /** Lists queues, optionally filtered by name or topic. The result is sorted by topic and name. */
   async list(wanted: Partial<QueueName> = {}): Promise<QueueInfo[]> {
     const { metadata, routes } = this.#parts;
     await routes.refresh("the queues may have changed");
@@ -707,7 +706,7 @@ export class Queues {
       .sort((a, b) => a.topic === b.topic ? compare(a.name, b.name) : compare(a.topic, b.topic));
   }
 
-  /** Asks the leaders how these queues are. Those that don't exist are left out. */
+  /** Collects the reports of these queues from their leaders. Queues that don't exist are omitted. */
   reports(names: readonly QueueName[]): Promise<QueueReport[]> {
     return this.#reportsOf(names.flatMap((name) => this.#find(name) ?? []));
   }
@@ -716,11 +715,11 @@ export class Queues {
     const { isLive, led, metadata, routes } = this.#parts;
     const ids = queues.map(({ id }) => id);
     const nodes = new Set(queues.flatMap(({ topic }) => this.#leadersOf(topic, null)));
-    const answers = await Promise.all([...nodes].map((node) => {
+    const responses = await Promise.all([...nodes].map((node) => {
       if (node === routes.nodeId) return led.report(ids);
       return isLive(node) ? QUEUE_RPC.report.call(routes.peers, node, ids).catch(() => []) : [];
     }));
-    const byId = Map.groupBy(answers.flat(), ({ id }) => id);
+    const byId = Map.groupBy(responses.flat(), ({ id }) => id);
     return queues.map((info) => {
       const count = metadata.state.topics.get(info.topic)?.partitions.length ?? 0;
       return queueReport(info, { reports: byId.get(info.id) ?? [], count });
@@ -732,16 +731,18 @@ export class Queues {
   }
 
   async #mustFind(name: QueueName): Promise<QueueInfo> {
-    await this.#parts.routes.refresh(`queue ${name.queue} is not known here`);
+    await this.#parts.routes.refresh(`queue ${name.queue} not found in local metadata`);
     const info = this.#find(name);
     if (info === undefined) throw unknownQueue(name);
     return info;
   }
 }
 
-/** The error for a queue that doesn't exist. */
+/** Returns the error for a queue that doesn't exist. */
 export function unknownQueue({ queue, topic }: QueueName): UnknownQueueError {
-  return new UnknownQueueError(`${topic} has no queue ${queue}: walrus cli queues lists them`);
+  return new UnknownQueueError(
+    `queue ${queue} not found in topic ${topic}: list queues with walrus cli queues`,
+  );
 }
 
 function returnsOf(spans: readonly Span[], holder: string): Acknowledgement[] {
@@ -752,9 +753,11 @@ function isAborted({ aborted }: AbortSignal): boolean {
   return aborted;
 }
 
-function mustBeName(name: string): void {
+function mustBeValidName(name: string): void {
   if (name.length > 0 && name.length <= QUEUE_NAME_CHARS_MAX) return;
-  throw new InvalidSettingError(`a queue's name has 1 to ${QUEUE_NAME_CHARS_MAX} characters`);
+  throw new InvalidSettingError(
+    `invalid queue name: expected 1 to ${QUEUE_NAME_CHARS_MAX} characters`,
+  );
 }
 
 function compare(a: string, b: string): number {

@@ -1,8 +1,8 @@
 /**
- * Decides whether the next record of a partition's queues is a snapshot or only has changes, and what each queue pays for
- * it (spec/DECISIONS.md, 90). Pure.
+ * Decides whether a partition's next state record is a snapshot or a delta, and how much each queue is charged for it
+ * (docs/internals/queues.md). This module is pure.
  *
- * A *chain* is a snapshot and the change records after it, in one segment. The next leader reads the whole last chain.
+ * A *chain* is a snapshot and the deltas that follow it in one segment. A new leader reads the entire last chain.
  *
  * @module
  */
@@ -12,33 +12,33 @@ import { imageOf, type QueueImage, writeChanges, writeDeletion } from "./queue_r
 import type { StoredQueue } from "./queue_state.ts";
 import type { CurrentTime } from "./queue_types.ts";
 
-/** Maximum number of change records in a chain. Loading needs one read for each. */
+/** Maximum number of deltas in a chain. Loading needs one read per delta. */
 export const CHAIN_RECORDS_MAX = 1024;
-/** A chain ends when its changes are this many times as long as its snapshot, or at {@link CHAIN_BYTES_MAX}. */
+/** A chain ends when its deltas reach this multiple of the snapshot size, or {@link CHAIN_BYTES_MAX}. */
 const CHANGES_PER_SNAPSHOT = 4;
 const CHAIN_BYTES_MAX = 1024 * 1024;
-/** What the log stores for a control record besides its content, at most, bytes. */
+/** Maximum log overhead of a control record, in bytes. */
 export const RECORD_OVERHEAD_BYTES = 64;
 
-/** The key of {@link QueuesRecord.costs} for a record in which no queue has changed. No queue has this id. */
+/** The key in {@link QueuesRecord.costs} for a record in which no queue has changed. It is not a valid queue id. */
 export const NO_QUEUE = 0;
 
-/** The next record. */
+/** An encoded state record. */
 export interface QueuesRecord {
   readonly bytes: Uint8Array;
   readonly isSnapshot: boolean;
-  /** Bytes to charge, by the queue's id. Over time their sum is at least half of what the log stores. */
+  /** Bytes to charge, by queue id. Over time, the charges cover at least half of the bytes written. */
   readonly costs: ReadonlyMap<number, number>;
 }
 
-/** Encodes the next record of a partition's queues. It assumes that each record that it returns is appended. */
+/** Encodes a partition's state records. `PartitionQueues` owns it, and must append every record that it returns. */
 export class RecordChain {
   readonly #images: Map<number, QueueImage> = new Map();
   #snapshotBytes = 0;
-  /** The part of the next snapshot that the change records have paid for. At 1 the chain ends. */
+  /** The fraction of the next snapshot that deltas have prepaid. The chain ends when it reaches 1. */
   #paid = 0;
 
-  /** Length of the last snapshot, bytes. */
+  /** Size of the last snapshot, in bytes. */
   get snapshotBytes(): number {
     return this.#snapshotBytes;
   }
@@ -46,14 +46,14 @@ export class RecordChain {
   /**
    * Encodes the next record.
    *
-   * @param options.mayContinue ⛔ Whether the open segment's last record of the queues is the one that this returned last.
+   * @param options.mayContinue ⛔ Whether the open segment's last state record is the one that was last returned.
    */
   next(
     queues: ReadonlyMap<number, { readonly stored: StoredQueue }>,
     { at, mayContinue }: { at: CurrentTime; mayContinue: boolean },
   ): QueuesRecord {
     const changes = this.#encodeChanges(queues, at);
-    // A new segment or leader needs a snapshot that no change has paid for. So each queue pays for its own part.
+    // A new segment or leader needs a snapshot that was not prepaid, so each queue is charged for its own part.
     if (!mayContinue) return this.#encodeSnapshot(at);
     if (changes.costs.size === 0) changes.costs.set(NO_QUEUE, changes.bytes.length);
     const recordBytes = changes.bytes.length + RECORD_OVERHEAD_BYTES;

@@ -8,10 +8,10 @@ import { CHAIN_RECORDS_MAX, RECORD_OVERHEAD_BYTES, RecordChain } from "./record_
 
 const AT = { nowMs: 0, dateMs: 1_800_000_000_000 };
 
-/** The queues of a partition, and the log of their records. */
+/** The queues of a partition, and the log of their state records. */
 class Log {
   readonly queues = new Map<number, QueueState>();
-  /** The last snapshot, and the changes after it. */
+  /** The last snapshot and the deltas after it. */
   chain: Uint8Array[] = [];
   storedBytes = 0;
   readonly costs = new Map<number, number>();
@@ -22,7 +22,7 @@ class Log {
     return this.queues.get(id)!;
   }
 
-  /** Replaces the runs that overlap the run's offsets. `null`: by nothing. */
+  /** Replaces the runs that overlap the given offsets. `null` only removes them. */
   put(id: number, first: number, fields: Partial<Run> | null): void {
     const { stored } = this.queue(id), end = fields?.end ?? first + 1;
     const runs = stored.runs.filter((run) => run.end <= first || run.first >= end);
@@ -44,8 +44,8 @@ function dueRun(first: number): Run {
   return { first, end: first + 1, attempts: 0, dateMs: 0, lease: null, cause: null };
 }
 
-function leased(untilMs: number, isKept = true): Partial<Run> {
-  return { lease: { holder: "0123456789abcdef", worker: "", untilMs, isPortable: true, isKept } };
+function leased(untilMs: number, isPersistent = true): Partial<Run> {
+  return { lease: { holder: "0123456789abcdef", worker: "", untilMs, isPortable: true, isPersistent } };
 }
 
 const ID = fc.integer({ min: 1, max: 3 });
@@ -54,7 +54,7 @@ const FIELDS = fc.oneof(
   fc.nat(2).map((attempts): Partial<Run> => ({ attempts })),
   fc.nat(2).map((ms): Partial<Run> => ({ dateMs: AT.dateMs + ms })),
   fc.constantFrom("a", "b").map((cause): Partial<Run> => ({ dateMs: AT.dateMs, cause })),
-  fc.tuple(fc.nat(2), fc.boolean()).map(([ms, isKept]) => leased(ms, isKept)),
+  fc.tuple(fc.nat(2), fc.boolean()).map(([ms, isPersistent]) => leased(ms, isPersistent)),
 );
 const STEP = fc.oneof(
   {
@@ -77,10 +77,10 @@ const STEP = fc.oneof(
   ID.map((id) => (log: Log) => void log.queues.delete(id)),
 );
 
-Deno.test("RecordChain's snapshot and changes decode to what one snapshot has", () => {
+Deno.test("RecordChain's snapshot and deltas decode to the same state as a full snapshot", () => {
   fc.assert(fc.property(fc.array(STEP, { minLength: 50, maxLength: 200 }), (steps) => {
     const log = new Log();
-    // A long snapshot makes the chains long.
+    // A large snapshot allows long chains.
     for (let first = 0; first < 40; first++) log.put(9, first, leased(first));
     for (const step of steps) step(log);
     log.write();
@@ -89,7 +89,7 @@ Deno.test("RecordChain's snapshot and changes decode to what one snapshot has", 
   }));
 });
 
-Deno.test("RecordChain writes only what has changed, bounds its chains, and charges for the snapshots", () => {
+Deno.test("RecordChain writes only changes, bounds its chains, and charges for snapshots", () => {
   const log = new Log();
   for (const id of [1, 2]) {
     log.queue(id).stored.runs = Array.from(

@@ -1,8 +1,8 @@
 /**
- * Redrive at a partition's leader: the jobs of dead letters wait again, all of them or one.
+ * Redrive on the partition leader: makes one or all dead-lettered messages available again.
  *
- * The queue's record says which letters are pending: those from `Letters.from` on, except `Letters.redriven`. It
- * changes together with the revived jobs, so each letter is redriven once.
+ * The state record tracks the pending dead letters: all from offset `from` on, except those in `redriven`. That changes
+ * atomically with the runs, so each dead letter is redriven once.
  *
  * @module
  */
@@ -11,7 +11,7 @@ import { errorCodeOf, ForbiddenError, RejectedError, UnavailableError } from "..
 import { isCompacted } from "../../metadata/mod.ts";
 import {
   allOf,
-  appendAgain,
+  appendRedrivenCopy,
   copyDelayMs,
   type DeadLetterSource,
   findDeadLetters,
@@ -20,24 +20,24 @@ import {
 import { type DeadLetterReads, withDeadLetterMemory } from "./dead_letter_reads.ts";
 import type { PartitionQueues } from "./partition_queues.ts";
 import type { RedriveOutcome, RedriveResult } from "./queue_messages.ts";
-import type { Letters, QueueState } from "./queue_state.ts";
+import type { DeadLetterRange, QueueState } from "./queue_state.ts";
 
-/** Maximum number of letters of a partition that are redriven one by one, while an older one is pending. */
+/** Maximum number of dead letters per partition that can be redriven individually while an older one is pending. */
 export const REDRIVEN_MAX = 100;
-/** How long one call reads dead letters, milliseconds. */
+/** Time limit for reading dead letters in one call, in milliseconds. */
 const REDRIVE_MS = 500;
 
-/** Whether the letter at this offset of its topic was not redriven yet. */
-export function isPending({ from, redriven }: Letters, deadLetterOffset: number): boolean {
+/** Whether the dead letter at this offset has not been redriven yet. */
+export function isPending({ from, redriven }: DeadLetterRange, deadLetterOffset: number): boolean {
   return deadLetterOffset >= from && !redriven.includes(deadLetterOffset);
 }
 
-/** The number of pending letters. A topic that wasn't read to its end may have one more. */
-export function pendingCountOf(letters: readonly Letters[]): number {
+/** Counts the pending dead letters. A topic that wasn't read to its end counts as at least one. */
+export function pendingCountOf(letters: readonly DeadLetterRange[]): number {
   return letters.reduce((sum, { count }) => sum + Math.max(count, 1), 0);
 }
 
-/** One call of an operator. The caller commits the record afterwards. */
+/** Executes one redrive request. `LeaderQueue` creates it, and commits the state record afterwards. */
 export class Redrive {
   readonly #partition: PartitionQueues;
   readonly #state: QueueState;
@@ -45,19 +45,19 @@ export class Redrive {
   readonly #mayAppend: boolean;
   readonly #deadlineMs: number;
 
-  /** @param options `mayAppend`: the operator may write to the queue's topic. */
+  /** @param options `mayAppend` means that the caller is authorized to write to the source topic. */
   constructor(
     partition: PartitionQueues,
     options: Omit<DeadLetterSource, "index"> & { state: QueueState; mayAppend: boolean },
   ) {
     this.#partition = partition;
     this.#state = options.state;
-    this.#source = { queue: options.queue, index: partition.index, payer: options.payer };
+    this.#source = { queue: options.queue, index: partition.index, quotaOwner: options.quotaOwner };
     this.#mayAppend = options.mayAppend;
     this.#deadlineMs = partition.parts.clock.nowMs() + REDRIVE_MS;
   }
 
-  /** Redrives letters until the time is up, or the queue has no room. */
+  /** Redrives dead letters until the time limit is reached or the queue has no capacity. */
   async all(): Promise<RedriveResult> {
     const { stored } = this.#state;
     const result = { sent: 0, deleted: 0, left: 0 };
@@ -70,26 +70,26 @@ export class Redrive {
   }
 
   /**
-   * Redrives the letter at this offset of the first partition of `topic`.
+   * Redrives the dead letter at this offset of the first partition of `topic`.
    *
-   * @throws {UnavailableError} if the queue has no room for it now.
-   * @throws {RejectedError} at {@link REDRIVEN_MAX}.
+   * @throws {UnavailableError} if the queue currently has no capacity for it.
+   * @throws {RejectedError} if {@link REDRIVEN_MAX} is reached.
    */
   async one(topic: string, deadLetterOffset: number): Promise<RedriveOutcome> {
     const outcome = await this.#step((reads) =>
       this.#redriveOne(reads, { topic, deadLetterOffset })
     );
     if (outcome === "unknown") return outcome;
-    // This only shortens the state. After a failure, the next call does it.
+    // This only compacts the state. If it fails, the next call does it.
     await this.#repeat((reads) => this.#passRedriven(reads, topic)).catch(() => {});
     return outcome;
   }
 
   #step<T>(step: (reads: DeadLetterReads) => Promise<T>): Promise<T> {
-    return withDeadLetterMemory(this.#partition.parts.routes, { payer: this.#source.payer, step });
+    return withDeadLetterMemory(this.#partition.parts.routes, { quotaOwner: this.#source.quotaOwner, step });
   }
 
-  /** Runs steps while they return true, and until the time is up. */
+  /** Runs steps until one returns false or the deadline passes. */
   async #repeat(step: (reads: DeadLetterReads) => Promise<boolean> | false): Promise<void> {
     const { clock } = this.#partition.parts;
     while (await this.#step(async (reads) => await step(reads))) {
@@ -106,21 +106,21 @@ export class Redrive {
     const { first } = this.#partition.mustFindEndOffsets();
     const copies = await this.#appendCopies(letters, first);
     if (copies === null) return false;
-    // Another call has redriven them, more have died, or more were deleted.
+    // Retry if a concurrent redrive, a new dead letter or a deletion has changed the state.
     if (state.stored.letters !== all || this.#partition.mustFindEndOffsets().first > first) {
       return true;
     }
     let { count } = known, from = end;
-    for (const letter of letters) {
-      const outcome = this.#revive(letter, { copies, first });
+    for (const deadLetter of letters) {
+      const outcome = this.#restore(deadLetter, { copies, first });
       if (outcome === "later") {
-        from = letter.deadLetterOffset;
+        from = deadLetter.deadLetterOffset;
         break;
       }
       if (outcome !== "needless") result[outcome === "done" ? "sent" : "deleted"]++;
       count = Math.max(0, count - 1);
     }
-    // A letter may be there twice, or not any more. So only the topic's end says that none is left.
+    // Dead letters may be duplicated or deleted, so `count` is unreliable. Only the topic's end proves completion.
     const isAtEnd = from >= next;
     if (isAtEnd) result.deleted += count;
     this.#replace(known, isAtEnd ? null : { ...known, from, count });
@@ -133,20 +133,22 @@ export class Redrive {
   ): Promise<RedriveOutcome> {
     if (this.#deadLettersWith(topic, deadLetterOffset) === undefined) return "unknown";
     const wanted = { topic, offset: deadLetterOffset, count: 1 };
-    const { letters: [letter] } = await findDeadLetters(reads, this.#source, wanted);
-    if (letter === undefined) return "unknown";
+    const { letters: [deadLetter] } = await findDeadLetters(reads, this.#source, wanted);
+    if (deadLetter === undefined) return "unknown";
     const { first } = this.#partition.mustFindEndOffsets();
-    const copies = await this.#appendCopies([letter], first);
+    const copies = await this.#appendCopies([deadLetter], first);
     const known = this.#deadLettersWith(topic, deadLetterOffset);
-    if (known === undefined) return "unknown"; // another call was faster
+    if (known === undefined) return "unknown"; // a concurrent call has redriven it
     const outcome = copies === null || this.#partition.mustFindEndOffsets().first > first
       ? "later"
-      : this.#revive(letter, { copies, first });
+      : this.#restore(deadLetter, { copies, first });
     if (outcome === "later") {
-      throw new UnavailableError(`${this.#partition.name} has no room for this job now: retry`);
+      throw new UnavailableError(
+        `the queue has no capacity for the message in ${this.#partition.name}: retry`,
+      );
     }
     const count = Math.max(0, known.count - 1);
-    // ⛔ O6: otherwise the next redrive delivers the job again.
+    // ⛔ O6: record the offset. Otherwise the next redrive would deliver the message again.
     const redriven = [...known.redriven, deadLetterOffset];
     this.#replace(known, {
       ...known,
@@ -157,18 +159,18 @@ export class Redrive {
     return outcome === "deleted" ? outcome : "done";
   }
 
-  /** The state of the topic's letters, if this one is pending. @throws {RejectedError} if it can't note one more. */
-  #deadLettersWith(topic: string, deadLetterOffset: number): Letters | undefined {
+  /** Returns the topic's state if this dead letter is pending. @throws {RejectedError} at {@link REDRIVEN_MAX}. */
+  #deadLettersWith(topic: string, deadLetterOffset: number): DeadLetterRange | undefined {
     const known = this.#state.stored.letters.find((each) => each.topic === topic);
     if (known === undefined || !isPending(known, deadLetterOffset)) return undefined;
     if (known.redriven.length < REDRIVEN_MAX || deadLetterOffset === known.from) return known;
     throw new RejectedError(
-      `${REDRIVEN_MAX} dead letters of ${this.#partition.name} were sent back before the older ` +
-        `letter ${known.from}: send that one back first, or all of them`,
+      `${REDRIVEN_MAX} dead letters of ${this.#partition.name} were redriven out of order, which is ` +
+        `the limit: redrive the oldest one (offset ${known.from}) first, or redrive all`,
     );
   }
 
-  /** Moves `from` to the first pending letter. Returns whether more must be read for that. */
+  /** Advances `from` toward the first pending dead letter. Returns whether another read is needed. */
   async #passRedriven(reads: DeadLetterReads, topic: string): Promise<boolean> {
     const known = this.#state.stored.letters.find((each) => each.topic === topic);
     if (known === undefined) return false;
@@ -179,8 +181,8 @@ export class Redrive {
     return letters.length === 0 && from < stable;
   }
 
-  /** One read from `known.from` on. `end`: where to continue. `next` and `stable` are the topic's ends. */
-  async #readPending(reads: DeadLetterReads, known: Letters) {
+  /** Reads once from `known.from`. `end` is where to continue, `next` the high watermark, and `stable` the LSO. */
+  async #readPending(reads: DeadLetterReads, known: DeadLetterRange) {
     const { topic } = known;
     const { first, next, stable } = await this.#partition.parts.broker().offsets(topic)
       .catch((error) => {
@@ -190,21 +192,21 @@ export class Redrive {
     const offset = Math.max(known.from, first);
     if (offset >= stable) return { letters: [], end: offset, next, stable };
     const { end, letters } = await findDeadLetters(reads, this.#source, { topic, offset });
-    if (end === offset) throw new UnavailableError(`${topic} can't be read now`);
+    if (end === offset) throw new UnavailableError(`${topic} is temporarily unreadable`);
     const pending = letters.filter(({ deadLetterOffset }) => isPending(known, deadLetterOffset));
     return { letters: pending, end, next, stable };
   }
 
   /**
-   * Appends the copies of the messages that lie before `first`, the partition's first offset. Returns the letters whose
-   * copies are committed; `null`: the operator's quota allows none now.
+   * Appends copies of the messages below `first`, the log start offset. Returns the dead letters whose copies were
+   * committed, or `null` if the caller's quota is exhausted.
    */
   async #appendCopies(
     letters: readonly FoundDeadLetter[],
     first: number,
   ): Promise<FoundDeadLetter[] | null> {
     const { parts, topic } = this.#partition;
-    // ⛔ In a compacted topic the old value would replace a newer one.
+    // ⛔ Skip compacted topics, where the old value would overwrite a newer one.
     const deleted = letters.filter(({ copy, offset }) =>
       offset < first && copy && !isCompacted(topic)
     );
@@ -212,25 +214,25 @@ export class Redrive {
     if (!this.#mayAppend) {
       throw new ForbiddenError(
         "topic",
-        `messages of dead letters are no longer in ${topic.name}: ` +
-          `only a user who may write to it can send them back`,
+        `the original messages were deleted from ${topic.name}: ` +
+          `redriving their copies requires the write ACL on that topic`,
       );
     }
-    if (copyDelayMs(parts, this.#source.payer) > 0) return null;
-    const fits = await allOf(deleted.map((letter) => appendAgain(parts, this.#source, letter)));
+    if (copyDelayMs(parts, this.#source.quotaOwner) > 0) return null;
+    const fits = await allOf(deleted.map((deadLetter) => appendRedrivenCopy(parts, this.#source, deadLetter)));
     return deleted.filter((_, index) => fits[index]);
   }
 
-  #revive(
-    letter: FoundDeadLetter,
+  #restore(
+    deadLetter: FoundDeadLetter,
     { copies, first }: { copies: FoundDeadLetter[]; first: number },
   ) {
-    if (letter.offset >= first) return this.#state.revive(letter.offset);
-    return copies.includes(letter) ? "done" : "deleted";
+    if (deadLetter.offset >= first) return this.#state.restore(deadLetter.offset);
+    return copies.includes(deadLetter) ? "done" : "deleted";
   }
 
-  /** `next`: `null` if no letter is pending in that topic. */
-  #replace(known: Letters, next: Letters | null): void {
+  /** Replaces the state of a dead-letter topic. `next` is `null` if it has no pending dead letters left. */
+  #replace(known: DeadLetterRange, next: DeadLetterRange | null): void {
     const { stored } = this.#state;
     const kept = next &&
       { ...next, redriven: next.redriven.filter((offset) => offset >= next.from) };

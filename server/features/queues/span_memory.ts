@@ -1,6 +1,6 @@
 /**
- * Bounds the spans of offsets that the queues of a node remember beside their jobs: gaps, and ended leases. A queue works
- * without them, only less exactly. So a queue that finds no room remembers fewer.
+ * Limits the memory for the auxiliary offset ranges of a node's queues: gaps and ended leases. A queue works without
+ * them, with less precision, so it tracks fewer when memory is low.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import { Shares } from "../../quotas/mod.ts";
 
 /** Memory of one span, in bytes. */
 const SPAN_BYTES = 80;
-/** Number of spans that each list may have in any case. Other queues can't take these away. */
+/** Number of spans that each list is guaranteed, regardless of other queues. */
 export const SPANS_MIN = 8;
 
 /** The part of a {@link SpanMemory} that one queue in one partition uses. */
@@ -18,10 +18,10 @@ export interface SpanAllowance {
   hold(count: number): number;
 }
 
-/** The allowance of a queue that no leader runs. */
+/** The default allowance, for a queue state that no leader manages. */
 export const UNLIMITED_SPANS: SpanAllowance = { hold: () => Infinity };
 
-/** Counts one kind of spans for a node. Each user has a share for the queues that it owns. */
+/** Accounts for one kind of span on a node, with a fair share per queue owner. `PendingMessageMemory` owns it. */
 export class SpanMemory {
   readonly #shares: Shares;
 
@@ -33,13 +33,13 @@ export class SpanMemory {
     return this.#shares.total * SPAN_BYTES;
   }
 
-  /** Returns an allowance. Close it when the queue ends. */
+  /** Returns an allowance. Close it when the queue is closed. */
   open(owner: string): OpenAllowance {
     return new OpenAllowance(this.#shares, owner);
   }
 }
 
-/** An allowance in the share of a queue's owner. */
+/** An allowance that is charged to the fair share of a queue's owner. */
 export class OpenAllowance implements SpanAllowance {
   #shares: Shares | null;
   readonly #owner: string;
@@ -57,7 +57,7 @@ export class OpenAllowance implements SpanAllowance {
     return Math.max(0, this.#shares.capacityFor(this.#owner));
   }
 
-  /** Returns the spans to the share. Later calls of {@link hold} count nothing. */
+  /** Releases the spans. Later calls to {@link hold} have no effect. */
   close(): void {
     this.hold(0);
     this.#shares = null;

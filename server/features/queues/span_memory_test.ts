@@ -31,11 +31,11 @@ Deno.test("EndedLeases of many queues stay within their owner's share, and keep 
   assert.equal(memory.usedBytes, 0);
 });
 
-/** A partition in which every second offset is a job. */
+/** A partition in which every second offset has a message. */
 function partitionWithGaps(clock: SimClock, end: number): PartitionQueues {
   const read = (_reader: unknown, _name: string, { first }: { first: number }) => {
     const messages = Array.from({ length: end / 2 }, (_, i) => ({ first: 2 * i, end: 2 * i + 1 }))
-      .filter((job) => job.first >= first);
+      .filter((message) => message.first >= first);
     const bytes = new Uint8Array();
     return { first, end, messages, unreadable: [], bytes, sizeBytes: 1, release() {} };
   };
@@ -53,7 +53,7 @@ function partitionWithGaps(clock: SimClock, end: number): PartitionQueues {
   });
 }
 
-Deno.test("GapScanners of many queues stay within their owner's share, and count no fewer jobs", async () => {
+Deno.test("GapScanners of many queues stay within their owner's share, and never undercount", async () => {
   const clock = new SimClock(), memory = new SpanMemory(BYTES_MAX), end = 1000;
   const counts: number[] = [];
   for (let queue = 0; queue < QUEUES; queue++) {
@@ -64,7 +64,7 @@ Deno.test("GapScanners of many queues stay within their owner's share, and count
       allowance: memory.open("greedy"),
     });
     assert.ok(await clock.settle(scanner.scan({ isForReport: true })));
-    counts.push(scanner.jobsIn({ first: 0, end }));
+    counts.push(scanner.messagesIn({ first: 0, end }));
   }
   assert.deepEqual([counts[0], counts.at(-1)], [end / 2, end - SPANS_MIN]);
   assert.ok(memory.usedBytes <= BYTES_MAX);

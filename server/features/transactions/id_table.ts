@@ -1,10 +1,10 @@
 /**
- * The transactional ids in the coordinator's memory, as committed entries tell them. Each owner has a share of
- * the memory for them. If an owner has no room left, its idle ids are evicted.
+ * The coordinator's in-memory table of transactional ids, which reflects committed records only. Each owner has a fair
+ * share of the memory. When that share is full, the owner's idle ids are evicted.
  *
- * Some programs, such as Flink's sink, make a new id for each checkpoint. They must not evict the ids of other programs. So
- * idle ids are in classes by their number of transactions: none, one, or more. The largest class loses the id that was idle
- * longest. The lowest class can't go first: a new id is in it until its first transaction begins.
+ * Some applications, such as Flink's sink, create an id per checkpoint, and must not evict the ids of others. So idle
+ * ids are classified by their number of transactions: none, one, or more. Eviction removes the longest-idle id of the
+ * largest class. It can't prefer the lowest class, because a new id stays there until its first transaction begins.
  *
  * @module
  */
@@ -14,23 +14,23 @@ import { shareBytes } from "../../common/mod.ts";
 import { OpenTransactionShares } from "./open_transaction_shares.ts";
 import { type TransactionalId, USES_MAX } from "./transactional_id.ts";
 
-/** The limits of the table. */
+/** The limits of an {@link IdTable}. */
 export interface IdLimits {
-  /** Memory of all ids, in bytes. An id takes about 640. */
+  /** Memory limit for all ids, in bytes. An id uses about 640 bytes. */
   readonly memoryBytesMax?: number;
-  /** Replaces the limit of a partition's open transactions. */
+  /** Overrides the limit on open transactions per partition. */
   readonly openTransactionsMax?: number;
 }
 
-/** One per coordinator. */
+/** Holds the transactional ids and their memory accounting. The transaction coordinator owns and calls it. */
 export class IdTable {
   readonly shares: Shares;
   readonly openShares: OpenTransactionShares;
-  /** With what each takes of its owner's share. */
+  /** All ids by name, each with the memory that is charged to its owner. */
   readonly #ids: Map<string, { id: TransactionalId; bytes: number }> = new Map();
-  /** Those whose transaction is open or ending. */
+  /** The ids with an open or completing transaction. */
   readonly #unfinished: Set<TransactionalId> = new Set();
-  /** The others by their shares and classes, the one that was idle longest first. */
+  /** The idle ids by fair share and class, longest idle first. */
   readonly #idle: Map<string, readonly Set<TransactionalId>[]> = new Map();
 
   constructor({ memoryBytesMax = shareBytes("transactionalIds"), openTransactionsMax }: IdLimits) {
@@ -46,17 +46,17 @@ export class IdTable {
     for (const { id } of this.#ids.values()) yield id;
   }
 
-  /** Those whose transaction is open or ending. */
+  /** The ids with an open or completing transaction. */
   get unfinished(): ReadonlySet<TransactionalId> {
     return this.#unfinished;
   }
 
-  /** The others, in sets that begin with the one that was idle longest. */
+  /** The idle ids, in sets that are ordered longest idle first. */
   get idle(): Iterable<ReadonlySet<TransactionalId>> {
     return this.#idle.values().flatMap((classes) => classes);
   }
 
-  /** The idle ids of a share, in the order of their eviction. The caller may remove each one that it gets. */
+  /** Yields the idle ids of a fair share in eviction order. The caller may remove each id during the iteration. */
   *evictable(share: string): Iterable<TransactionalId> {
     const left = (this.#idle.get(share) ?? []).map((ids) => ({ ids, oldest: ids.values() }));
     while (left.length > 0) {
@@ -67,7 +67,7 @@ export class IdTable {
     }
   }
 
-  /** Replaces the id of this name. Call it again when the id has become idle. */
+  /** Inserts or replaces an id. Call it again when the id becomes idle. */
   put(id: TransactionalId): void {
     const { share } = id;
     this.remove(id.name);
@@ -92,7 +92,7 @@ export class IdTable {
     if (classes?.every(({ size }) => size === 0)) this.#idle.delete(share);
   }
 
-  /** How much more of its owner's share this id would take than the one of its name does, bytes. */
+  /** Returns the additional memory that {@link put} would charge to the id's owner, in bytes. */
   growthBy(id: TransactionalId): number {
     const known = this.#ids.get(id.name);
     return id.sizeBytes - (known?.id.share === id.share ? known.bytes : 0);

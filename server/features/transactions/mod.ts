@@ -1,11 +1,10 @@
 /**
- * Transactions, as their coordinator sees them: the node that also coordinates groups (spec/DECISIONS.md, 55).
- * `transactional_id.ts` is the state of one id, `transaction_coordinator.ts` makes its changes durable and tells the
- * partitions how a transaction has ended, and `transaction_calls.ts` asks it from any node. `one_shot_transactions.ts` is the
- * producer for clients that send a transaction in one request.
+ * The coordinator side of transactions (docs/internals/transactions.md). It runs on the same node as the group
+ * coordinator. `transactional_id.ts` is the state machine of one id. `transaction_coordinator.ts` persists its changes
+ * and sends transaction markers, and `transaction_calls.ts` calls the coordinator from any node.
+ * `one_shot_transactions.ts` acts as the producer for clients that send a transaction in a single request.
  *
- * What a partition knows of
- * transactions is in `replication/`. Uses groups, cursors, coordination, partitions, quotas and metadata.
+ * The partition side is in `replication`. Uses `features/groups`, `metadata`, `partitions`, `quotas` and `rpc`.
  *
  * @module
  */

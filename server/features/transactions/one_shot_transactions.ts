@@ -1,11 +1,11 @@
 /**
- * Transactions that come as a whole, in one request (spec/DECISIONS.md, 56). The node that gets the request is their
- * producer, with the new protocol: it takes an id, adds the group's positions, appends the batches, and commits.
+ * One-shot transactions, which arrive in a single request (docs/internals/transactions.md). The receiving node acts as
+ * a KIP-890 producer: it initializes an id, adds the group's offsets, appends the batches, and commits.
  *
  * | request | transactional id |
  * | ------- | ---------------- |
- * | with a key | `$http/USER/KEY`. The commit keeps the answer, so a repetition finds it, or fences what is open |
- * | without | `$node/USER/NODE/N`. The next request uses it again |
+ * | with an idempotency key | `$http/USER/KEY`. A retry gets the stored result, or fences the open transaction |
+ * | without a key | `$node/USER/NODE/N`. Later requests reuse the id |
  *
  * @module
  */
@@ -18,19 +18,19 @@ import {
   UnavailableError,
   wireMessage,
 } from "../../common/mod.ts";
-import { NOBODY } from "../groups/mod.ts";
+import { NON_MEMBER } from "../groups/mod.ts";
 import type { BatchProducer } from "../../records/mod.ts";
 import { type Clock, sleep } from "../../../world/mod.ts";
 import type { TransactionCalls } from "./transaction_calls.ts";
 import type { Producer } from "./transaction_coordinator.ts";
 
-/** If the node dies in the middle, readers wait so long, milliseconds. */
+/** Transaction timeout, in milliseconds. If the node crashes, `read_committed` consumers are blocked for this long. */
 const TIMEOUT_MS = 15_000;
-/** How long a request waits for another transaction that may move the same position, and how often it looks, milliseconds. */
+/** Timeout and poll interval while another transaction has a pending commit for the same offset, in milliseconds. */
 const PENDING_WAIT_MS = 2000;
 const PENDING_CHECK_MS = 50;
-/** After these errors the same request may succeed. */
-const PASSING: ReadonlySet<string> = new Set([
+/** The codes of transient errors, after which a retry may succeed. */
+const TRANSIENT_CODES: ReadonlySet<string> = new Set([
   "notLeader",
   "offsetPending",
   "outcomeUnknown",
@@ -41,51 +41,51 @@ const PASSING: ReadonlySet<string> = new Set([
   "unknownProducer",
 ]);
 
-/** How a transaction moves a group in one partition. */
+/** A conditional update of a group's committed offset in one partition. */
 export interface OffsetCommitChange {
   readonly partition: string;
-  /** The topic that the offsets belong to; `null`: whichever has the name now. */
+  /** The id of the topic that the offsets refer to, or `null` for the current topic with this name. */
   readonly topicId: string | null;
-  /** Where the group must be; `null`: it must have no position. */
+  /** The expected committed offset, or `null` if the group must have none. */
   readonly from: number | null;
   readonly to: number;
 }
 
-/** All that a transaction does. */
+/** The contents of a one-shot transaction. */
 export interface OneShotTransaction {
-  /** Names it among those of its owner, so that it can be repeated; `null`: it isn't repeated. */
+  /** The idempotency key, scoped to the owner. `null` if the request is not idempotent. */
   readonly key: string | null;
-  /** At most one for each partition. */
+  /** The batches to append, at most one per partition. */
   readonly batches: readonly {
     readonly partition: string;
     readonly pack: (producer: BatchProducer) => Uint8Array;
   }[];
-  /** A group without members. */
+  /** The offsets to commit. The group must be empty. */
   readonly group:
     | { readonly name: string; readonly positions: readonly OffsetCommitChange[] }
     | null;
-  /** Makes the result from the first offset of each batch: at most `RESULT_BYTES_MAX`. */
+  /** Builds the result from the base offset of each batch. It must not exceed `RESULT_BYTES_MAX`. */
   readonly resultOf: (offsets: readonly number[]) => string;
   readonly owner?: string;
 }
 
-/** What they need. */
+/** Dependencies of {@link OneShotTransactions}. */
 export interface OneShotTransactionsParts {
   readonly nodeId: number;
   readonly clock: Clock;
   readonly calls: Pick<TransactionCalls, "addOffsets" | "end" | "init">;
-  /** The longest timeout that the coordinator allows. */
+  /** Returns the maximum transaction timeout that the coordinator allows. */
   readonly timeoutMsMax: () => number;
-  /** Resolves with the offset of the first message. */
+  /** Appends a batch, and resolves with its base offset. */
   readonly append: (name: string, batch: Uint8Array, write: TransactionalWrite) => Promise<number>;
-  /** The offset of the partition's next message. */
+  /** Returns the partition's high watermark. */
   readonly endOf: (partition: string, topicId: string | null) => Promise<number>;
 }
 
-/** One per node. */
+/** Runs one-shot transactions, and owns the node's pool of reusable transactional ids. The HTTP API calls it. */
 export class OneShotTransactions {
   readonly #parts: OneShotTransactionsParts;
-  /** Numbers of ids for requests without a key that are not in use. */
+  /** The numbers of the unused ids for requests without a key. */
   readonly #free: number[] = [];
   #numbers = 0;
 
@@ -94,11 +94,11 @@ export class OneShotTransactions {
   }
 
   /**
-   * Commits all of it or nothing, and returns its result. If its key was committed before, nothing is done, and the result
-   * is that one's.
+   * Commits the transaction atomically and returns its result. If its key was already committed, returns the stored
+   * result and writes nothing.
    *
-   * @throws {PositionMovedError} if the group isn't where the transaction says. No message was appended.
-   * @throws {OutcomeUnknownError} if it may be committed. After all other errors it is not.
+   * @throws {PositionMovedError} if the group's committed offset isn't the expected one. No message was appended.
+   * @throws {OutcomeUnknownError} if the transaction may have committed. Any other error means that it did not.
    */
   async commit(transaction: OneShotTransaction): Promise<string> {
     const { key, owner = "" } = transaction;
@@ -106,7 +106,7 @@ export class OneShotTransactions {
     if (key !== null) return await this.#commit(`$http/${user}/${key}`, transaction);
     const number = this.#free.pop() ?? ++this.#numbers;
     const result = await this.#commit(`$node/${user}/${this.#parts.nodeId}/${number}`, transaction);
-    // ⛔ Not after a failure. The id may wait for a partition without a majority, and others would wait with it.
+    // ⛔ Don't reuse the id after a failure. It may be blocked on a partition without a quorum, and would block others.
     this.#free.push(number);
     return result;
   }
@@ -114,7 +114,7 @@ export class OneShotTransactions {
   async #commit(id: string, transaction: OneShotTransaction): Promise<string> {
     const { calls, timeoutMsMax } = this.#parts;
     const { key, owner = "" } = transaction;
-    const start = { owner, timeoutMs: Math.min(TIMEOUT_MS, timeoutMsMax()), isOnce: key !== null };
+    const start = { owner, timeoutMs: Math.min(TIMEOUT_MS, timeoutMsMax()), isIdempotent: key !== null };
     const { result: earlier, ...producer } = await calls.init(id, start).catch((error) => {
       throw notCommitted(error);
     });
@@ -124,7 +124,7 @@ export class OneShotTransactions {
       await this.#addOffsetCommits(producer, transaction);
       result = transaction.resultOf(await this.#append(producer, transaction));
     } catch (error) {
-      // If this fails, the timeout does it. Nobody can commit it: only this call knows the epoch.
+      // If the abort fails, the transaction times out. It can't be committed, because only this call has the epoch.
       await calls.end(producer, { isCommit: false }).catch(() => {});
       throw notCommitted(error);
     }
@@ -132,15 +132,15 @@ export class OneShotTransactions {
       await calls.end(producer, { isCommit: true, isAwaited: true, ...key !== null && { result } });
       return result;
     } catch (error) {
-      // ⛔ Whatever the error says: it may be that of a repetition, and the first attempt may be committed.
+      // ⛔ The outcome is unknown for any error, because it may come from a retry after the first attempt committed.
       throw new OutcomeUnknownError(
-        `the transaction may be committed or not (${wireMessage(error)}): ` +
-          "repeat the request only if it has an Idempotency-Key",
+        `the transaction may or may not have committed (${wireMessage(error)}): ` +
+          "retry only if the request has an Idempotency-Key",
       );
     }
   }
 
-  /** ⛔ Before the batches: if the group has moved, even those who read uncommitted messages see none. */
+  /** ⛔ Runs before the appends. If the offset check fails, even `read_uncommitted` consumers see no messages. */
   async #addOffsetCommits(
     producer: Producer,
     { group, owner = "" }: OneShotTransaction,
@@ -151,13 +151,13 @@ export class OneShotTransactions {
       const { from, partition, to, topicId } = position;
       const end = await endOf(partition, topicId);
       if (to <= end) return { partition, from, offset: to, leaderEpoch: -1, metadata: "" };
-      const text = `${to} is beyond ${end}, which is the next one to come in ${partition}`;
+      const text = `offset ${to} is beyond the high watermark ${end} of ${partition}`;
       throw new OffsetOutOfRangeError(text);
     }));
-    const asked = { groupId: group.name, member: NOBODY, offsets, owner };
+    const request = { groupId: group.name, member: NON_MEMBER, offsets, owner };
     for (const endMs = clock.nowMs() + PENDING_WAIT_MS;; await sleep(clock, PENDING_CHECK_MS)) {
       try {
-        return await calls.addOffsets(producer, asked);
+        return await calls.addOffsets(producer, request);
       } catch (error) {
         if (errorCodeOf(error) !== "offsetPending" || clock.nowMs() >= endMs) throw error;
       }
@@ -166,7 +166,7 @@ export class OneShotTransactions {
 
   async #append(producer: Producer, { batches }: OneShotTransaction): Promise<number[]> {
     const { epoch: producerEpoch, producerId, transactionalId } = producer;
-    // All are packed first: if one is too large, none is sent.
+    // Encode all batches first, so that none is sent if one is too large.
     const writer = { producerId, producerEpoch, baseSequence: 0, isTransactional: true };
     const packed = batches.map(({ pack }) => pack(writer));
     const write = { transactionalId, mayAdd: true };
@@ -176,9 +176,9 @@ export class OneShotTransactions {
   }
 }
 
-/** For errors before the commit. An append whose outcome is unknown is never read, so its transaction's outcome is known. */
+/** Maps a transient error before the commit to a retriable one. Even an append with an unknown outcome is aborted. */
 function notCommitted(error: unknown): unknown {
-  if (!PASSING.has(errorCodeOf(error))) return error;
+  if (!TRANSIENT_CODES.has(errorCodeOf(error))) return error;
   const reason = (error as Error).message;
-  return new UnavailableError(`this request has committed nothing: send it again (${reason})`);
+  return new UnavailableError(`the transaction was not committed (${reason}): retry`);
 }

@@ -11,7 +11,7 @@ const TRANSACTION: OneShotTransaction = {
   resultOf: (offsets) => `${offsets}`,
 };
 
-/** Records each step. `failures`: the error of a step, the first time. */
+/** Records each step. `failures` maps a step to the error that its first call throws. */
 function nodeWith(failures: Record<string, Error>) {
   const steps: string[] = [];
   const step = <T>(name: string, result: T) => {
@@ -38,25 +38,25 @@ function nodeWith(failures: Record<string, Error>) {
   };
 }
 
-Deno.test("OneShotTransactions.commit() adds positions first, and keeps users' keys apart", async () => {
+Deno.test("OneShotTransactions.commit() adds offsets first, and scopes keys by user", async () => {
   const { commit, steps } = nodeWith({});
   assert.equal(await commit("c"), "7");
   assert.deepEqual(steps, ["$http/a%2Fb/c", "offsets", "append", "commit"]);
 });
 
-Deno.test("OneShotTransactions.commit() aborts after an append of unknown outcome", async () => {
+Deno.test("OneShotTransactions.commit() aborts after an append with an unknown outcome", async () => {
   const { commit, steps } = nodeWith({ append: new OutcomeUnknownError("lost") });
   await assert.rejects(commit(), UnavailableError);
   assert.equal(steps.at(-1), "abort");
 });
 
-Deno.test("OneShotTransactions.commit() doesn't know the outcome after any error of the commit", async () => {
+Deno.test("OneShotTransactions.commit() reports an unknown outcome for any error in the commit", async () => {
   for (const error of [new UnavailableError("away"), new ProducerFencedError("fenced")]) {
     await assert.rejects(nodeWith({ commit: error }).commit(), OutcomeUnknownError);
   }
 });
 
-Deno.test("OneShotTransactions.commit() uses an id again only when it is free, and has not failed", async () => {
+Deno.test("OneShotTransactions.commit() reuses an id only if it is free and has not failed", async () => {
   const { commit, steps } = nodeWith({ append: new UnavailableError("away") });
   await commit().catch(() => {});
   await commit();

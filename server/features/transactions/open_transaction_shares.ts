@@ -1,6 +1,6 @@
 /**
- * Divides each partition's limit of open transactions among their owners. The coordinator applies it: a partition's leader
- * doesn't know the users of its producers.
+ * Divides each partition's limit on open transactions into fair shares per user. The coordinator enforces them, because
+ * a partition leader doesn't track which user a producer belongs to.
  *
  * @module
  */
@@ -11,25 +11,25 @@ import { OPEN_TRANSACTIONS_MAX } from "../../replication/mod.ts";
 import { highestUse, type LimitUse } from "../../metrics/mod.ts";
 import type { TransactionalId } from "./transactional_id.ts";
 
-/** Counts a coordinator's open transactions by user, from the first added partition until each has ended everywhere. */
+/** Counts transactions per partition and user, from when a partition is added until all markers are written. */
 export class OpenTransactionShares {
   readonly #max: number;
   readonly #byPartition: Map<string, Shares> = new Map();
-  /** What is counted, by the name of the transactional id. */
+  /** The owner and the counted partitions of each transactional id. */
   readonly #counted: Map<string, { owner: string; partitions: Set<string> }> = new Map();
 
   constructor(max: number = OPEN_TRANSACTIONS_MAX) {
     this.#max = max;
   }
 
-  /** The open transactions of the partition that has the most. */
+  /** The highest number of open transactions in any partition. */
   get highestUse(): LimitUse {
     return highestUse(
       this.#byPartition.entries().map(([topic, { total }]) => ({ used: total, by: { topic } })),
     );
   }
 
-  /** @throws {UnavailableError} if the id's owner has no room in one of the partitions. Producers retry. */
+  /** @throws {UnavailableError} if the owner's fair share is full in one of the partitions. Producers retry. */
   mustHaveCapacity(
     { name, saved: { owner } }: TransactionalId,
     added: Iterable<PartitionWithEpoch>,
@@ -41,13 +41,13 @@ export class OpenTransactionShares {
         continue;
       }
       throw new UnavailableError(
-        `${owner} has ${shares.usedBy(owner)} open transactions in ${partition}, which is its ` +
-          `share of at most ${this.#max}: retry when some have ended`,
+        `user ${owner} has ${shares.usedBy(owner)} open transactions in ${partition}, which is its ` +
+          `fair share of the limit of ${this.#max}: retry after some have completed`,
       );
     }
   }
 
-  /** Counts the id's transaction in these partitions, unless it is counted there. */
+  /** Counts the id's transaction in these partitions. It is idempotent. */
   add({ name, saved }: TransactionalId, added: Iterable<PartitionWithEpoch>): void {
     const counted = this.#counted.get(name) ?? { owner: saved.owner, partitions: new Set() };
     this.#counted.set(name, counted);
@@ -60,7 +60,7 @@ export class OpenTransactionShares {
     }
   }
 
-  /** The id's transaction has ended, or was never stored. */
+  /** Stops counting the id's transaction, because it has completed or was never persisted. */
   release(name: string): void {
     const counted = this.#counted.get(name);
     if (counted === undefined) return;

@@ -1,9 +1,9 @@
 /**
- * What any node does with transactions: it asks the coordinator, which may be itself (groups/coordinator_calls.ts), or the
- * leader of a partition.
+ * Transaction operations that any node accepts and routes to the coordinator (groups/coordinator_calls.ts) or to a
+ * partition leader.
  *
- * ⛔ Requests of Kafka's old protocol aren't passed on. Their epoch doesn't say which transaction they mean: a node that has
- * stood still with an EndTxn would end the next one.
+ * ⛔ Requests in the pre-KIP-890 protocol are never forwarded. Their epoch doesn't identify a transaction, so an EndTxn
+ * that is delayed by a process pause would end the next transaction.
  *
  * @module
  */
@@ -29,7 +29,7 @@ import type {
 } from "./transaction_coordinator.ts";
 import type { Decision, ProducerEpoch, ProducerStart } from "./transactional_id.ts";
 
-/** Declares the coordinator's method of this name. All of them are idempotent. */
+/** Declares an RPC for the named coordinator method. All of these methods are idempotent. */
 function transactionRpc<Name extends keyof TransactionCoordinator>() {
   type Parts = TransactionCoordinator[Name] extends (...args: infer Args) => Promise<infer Response>
     ? [Args, Response]
@@ -49,7 +49,7 @@ const TRANSACTION_RPC = defineService("transactions", {
   unfinished: transactionRpc<"unfinished">(),
 });
 
-/** Serves the calls of all nodes to this node's transaction coordinator. */
+/** Serves the transaction RPCs with the local coordinator. */
 export function serveTransactions(
   coordinator: TransactionCoordinator,
 ): LocalEndpoints<typeof TRANSACTION_RPC> {
@@ -69,16 +69,16 @@ export function serveTransactions(
   });
 }
 
-/** What the calls need. */
+/** Dependencies of {@link TransactionCalls}. */
 export interface TransactionCallsParts {
   readonly coordinator: TransactionCoordinator;
   readonly partitions: TransactionPartitions;
   readonly routes: Routes;
-  /** Creates the topic of committed offsets unless it exists. */
+  /** Creates the offsets topic if it doesn't exist. */
   readonly register: () => Promise<void>;
 }
 
-/** One per node. The coordinator's methods of the same names say more. */
+/** The client side of the transaction RPCs. See the methods with the same names in {@link TransactionCoordinator}. */
 export class TransactionCalls {
   readonly #parts: TransactionCallsParts;
   readonly #rpc: ReturnType<typeof serveTransactions>;
@@ -108,13 +108,13 @@ export class TransactionCalls {
     return await this.#call(this.#rpc.init, transactionalId, start);
   }
 
-  /** For the leaders of partitions. */
+  /** Adds a partition to a transaction, or verifies that it was added. Partition leaders call it. */
   readonly join: JoinTransaction = async (join) => {
     await this.#mustHaveTopic();
     return await this.#call(this.#rpc.join, join);
   };
 
-  /** Throws the first error of any offset. Abort the transaction then. */
+  /** Adds offsets to the transaction. Throws the first per-offset error, after which the caller must abort. */
   addOffsets(
     producer: Producer,
     offsets: Omit<TransactionOffsets, "isOldProtocol">,
@@ -134,34 +134,34 @@ export class TransactionCalls {
     return this.#call(this.#rpc.abort, transactionalId).catch(ifUnused(false));
   }
 
-  /** `null`: there is no such id. */
+  /** Describes a transactional id. Returns `null` if it doesn't exist. */
   describe(transactionalId: string): Promise<TransactionReport | null> {
     return this.#call(this.#rpc.describe, transactionalId).catch(ifUnused(null));
   }
 
-  /** The id whose open or ending transaction has this number; `null`: none has. */
+  /** Returns the id whose open or completing transaction has this number, or `null`. */
   idOf(transaction: TransactionNumber): Promise<string | null> {
     return this.#call(this.#rpc.idOf, transaction).catch(ifUnused(null));
   }
 
-  /** The oldest 1,000 transactions that are open or ending, each with ten of its partitions and groups. */
+  /** Lists the 1,000 oldest open or completing transactions, each with up to ten partitions and groups. */
   list(): Promise<readonly TransactionReport[]> {
     return this.#call(this.#rpc.unfinished).catch(ifUnused([]));
   }
 
-  /** The partitions in which a transaction may yet move the group. ⛔ Ask this before the offsets are read. */
+  /** Returns the partitions in which the group has pending transactional offsets. ⛔ Call it before reading offsets. */
   pendingOf(groupId: string): Promise<readonly string[]> {
     return this.#call(this.#rpc.pendingOf, groupId).catch(ifUnused([]));
   }
 
-  /** What the partition knows of its producers. */
+  /** Describes the producers of a partition. */
   producers(partition: string): Promise<readonly ProducerDescription[]> {
     return this.#parts.partitions.producers(partition);
   }
 
   /**
-   * Aborts a transaction that hangs in one partition, since a seal has lost entries. ⛔ Not one that the coordinator knows:
-   * it may be committed in the other partitions.
+   * Aborts a hanging transaction in one partition, which a recovery with data loss can leave behind. ⛔ Rejects a
+   * transaction that the coordinator still tracks, because it may be committed in other partitions.
    *
    * @throws {InvalidTransactionStateError | ProducerFencedError}
    */
@@ -176,13 +176,13 @@ export class TransactionCalls {
     }
     const { producerEpoch, transaction } = open;
     if (producerEpoch !== epoch) {
-      const text = `producer ${producerId} has the epoch ${producerEpoch}, not ${epoch}`;
+      const text = `producer ${producerId} has epoch ${producerEpoch}, not ${epoch}`;
       throw new ProducerFencedError(text);
     }
     if (await this.idOf(transaction) !== null) {
       throw new InvalidTransactionStateError(
-        `the transaction of producer ${producerId} doesn't hang: its coordinator knows it. ` +
-          `Abort it in all its partitions, by its transactional id`,
+        `the transaction of producer ${producerId} is not hanging, because the coordinator ` +
+          `still tracks it: abort it by its transactional id`,
       );
     }
     const end = { partition, topicEpoch, producerId, producerEpoch, transaction };
@@ -190,7 +190,7 @@ export class TransactionCalls {
   }
 }
 
-/** Without the topic of committed offsets, there has never been a transaction. */
+/** Returns an error handler that yields `none` if the offsets topic doesn't exist, so that no transaction ever ran. */
 function ifUnused<T>(none: T): (error: unknown) => T {
   return (error) => {
     if (error instanceof UnknownTopicError) return none;

@@ -14,11 +14,11 @@ import {
   type TransactionCallsParts,
 } from "./transaction_calls.ts";
 
-/** Too large for a number. */
+/** Exceeds `Number.MAX_SAFE_INTEGER`. */
 const TRANSACTION = 2n ** 60n + 1n;
 const PRODUCER = { producerId: 7n, epoch: 3 };
 
-/** Node 1, whose partition has an open transaction. Node 2 coordinates, and knows these transactions. */
+/** Returns node 1, whose partition has an open transaction. Node 2 coordinates the given transactions. */
 function callsWith(known: readonly bigint[]): { calls: TransactionCalls; ends: TransactionEnd[] } {
   const ends: TransactionEnd[] = [];
   const idOf = (transaction: bigint) => Promise.resolve(known.includes(transaction) ? "id" : null);
@@ -47,7 +47,7 @@ function callsWith(known: readonly bigint[]): { calls: TransactionCalls; ends: T
   return { calls, ends };
 }
 
-Deno.test("TransactionCalls.abortHanging() aborts a transaction that the coordinator doesn't know", async () => {
+Deno.test("TransactionCalls.abortHanging() aborts a transaction that the coordinator doesn't track", async () => {
   const { calls, ends } = callsWith([TRANSACTION - 1n]);
   await assert.rejects(calls.abortHanging("t", { ...PRODUCER, epoch: 2 }), ProducerFencedError);
   const other = { ...PRODUCER, producerId: 8n };
@@ -59,8 +59,8 @@ Deno.test("TransactionCalls.abortHanging() aborts a transaction that the coordin
   ]]);
 });
 
-Deno.test("TransactionCalls.abortHanging() leaves one alone that may be committed elsewhere", async () => {
+Deno.test("TransactionCalls.abortHanging() rejects a transaction that may be committed elsewhere", async () => {
   const { calls, ends } = callsWith([TRANSACTION]);
-  await assert.rejects(calls.abortHanging("t", PRODUCER), /doesn't hang/);
+  await assert.rejects(calls.abortHanging("t", PRODUCER), /is not hanging/);
   assert.deepEqual(ends, []);
 });

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { type KeyedMessage, keyedMessagesOf } from "../../../tests/helpers/keyed_messages.ts";
-import { decodeEntry, OffsetAppend, OffsetTable } from "../groups/offsets/mod.ts";
+import { decodeOffsetRecord, OffsetAppend, OffsetTable } from "../groups/offsets/mod.ts";
 import { type CurrentTime, TransactionalId } from "./transactional_id.ts";
 
 const MOMENT: CurrentTime = {
@@ -16,7 +16,7 @@ const PARTS = {
   storageQuotas: { isLimited: () => false, charge: () => {} },
 };
 
-/** An id whose changes are written as the coordinator writes them. */
+/** A test harness that persists an id in the same way as the coordinator. */
 class Written {
   id = TransactionalId.unknown("id");
   readonly log: KeyedMessage[] = [];
@@ -27,7 +27,7 @@ class Written {
   }
 
   change(change: (id: TransactionalId) => unknown): void {
-    const copy = this.id.copy(), append = new OffsetAppend(0, { parts: PARTS, payer: "" });
+    const copy = this.id.copy(), append = new OffsetAppend(0, { parts: PARTS, quotaOwner: "" });
     change(copy);
     if (!copy.isChanged) return;
     copy.writeTo(append);
@@ -42,20 +42,20 @@ class Written {
     const offsets = indexes.map((index) => (
       { groupId, partition: `t/${index}`, topicEpoch: 1, storedAt: this.log.length, value }
     ));
-    const moment = { ...MOMENT, wallMs: this.log.length };
-    this.change((id) => id.add(id.saved.producer, { offsets }, moment));
+    const now = { ...MOMENT, wallMs: this.log.length };
+    this.change((id) => id.add(id.saved.producer, { offsets }, now));
   }
 }
 
 function load(messages: readonly KeyedMessage[]): TransactionalId {
   const table = new OffsetTable();
-  for (const message of messages) table.apply(decodeEntry(message), message.offset);
+  for (const message of messages) table.apply(decodeOffsetRecord(message), message.offset);
   return TransactionalId.decode("id", table.transactionalIds.get("id")!);
 }
 
 const upTo = (length: number) => Array.from({ length }, (_, index) => index);
 
-Deno.test("TransactionalId.writeTo() stores bytes in proportion to what is added", () => {
+Deno.test("TransactionalId.writeTo() writes bytes in proportion to the additions", () => {
   const written = new Written();
   written.addOffsets(upTo(460), { valueBytes: 4096 });
   const before = written.bytes;
@@ -76,7 +76,7 @@ const steps = fc.array(
   { maxLength: 80, size: "max" },
 );
 
-Deno.test("TransactionalId.decode() gives the written id, wherever a reader continues in a compacted log", () => {
+Deno.test("TransactionalId.decode() restores the id, wherever a reader resumes in a compacted log", () => {
   fc.assert(fc.property(steps, fc.nat(100), (steps, read) => {
     const written = new Written();
     for (const step of steps) {
@@ -100,7 +100,7 @@ Deno.test("TransactionalId.decode() gives the written id, wherever a reader cont
     for (const messages of [log, live, continued]) {
       assert.deepEqual(load(messages).encode(), id.encode());
     }
-    assert.equal(decodeEntry(live[0]!).kind, "id", "no outdated change stays in the log");
+    assert.equal(decodeOffsetRecord(live[0]!).kind, "id", "no outdated change stays in the log");
     const bytes = live.reduce((sum, { value }) => sum + value!.length, 0);
     assert.ok(bytes <= 2 * live[0]!.value!.length, "changes take no more than their state");
   }));

@@ -1,12 +1,12 @@
 /**
- * The coordinator of all transactions. It shares the log of committed offsets with the coordinator of groups
- * (coordination/segment_owner.ts), so a decision and the offsets that it commits are one append.
+ * The transaction coordinator. It shares the offsets topic with the group coordinator
+ * (groups/coordination/segment_owner.ts), so a commit decision and its offsets are appended atomically.
  *
- * What is asked in one turn of the event loop is decided together, on copies of the ids, and appended together. An id has
- * one append on its way at most, and what is asked meanwhile waits for the next one.
+ * The requests of one event loop turn are applied to copies of their ids, and written in one append. Each id has at
+ * most one append in flight. Requests that arrive in the meantime wait for the next one.
  *
- * ⛔ Nobody hears of a change before it is committed. Otherwise a client is told "committed", this node dies, and the next
- * coordinator aborts what it finds open.
+ * ⛔ No change is visible before it is committed. Otherwise a client could be told "committed", this node could crash,
+ * and the next coordinator would abort the transaction.
  *
  * @module
  */
@@ -32,9 +32,9 @@ import {
 } from "../../common/mod.ts";
 import { isRejection, type SegmentOwner } from "../groups/coordination/mod.ts";
 import {
-  type Cursors,
-  encodePosition,
-  type Move,
+  type CommittedOffsets,
+  encodeOffsetValue,
+  type OffsetCommit,
   type OffsetAppend,
   type OffsetWriter,
   PREPAID,
@@ -61,112 +61,112 @@ import {
   type TransactionState,
 } from "./transactional_id.ts";
 
-/** An id that nobody uses is forgotten after seven days. As in Kafka. */
+/** An idle transactional id expires after seven days, as in Kafka. */
 const IDLE_EXPIRY_MS = 7 * 24 * 3600 * 1000;
-/** Ids that are forgotten for their age with one append. So many of the longest names fit into it. */
+/** Maximum number of expired ids per append. This many maximum-length names fit into one. */
 const EVICTION_BATCH_SIZE = 4000;
-/** How long a request waits for the id's last transaction to end, milliseconds. Clients would pause before they ask again. */
+/** Maximum wait for the id's previous transaction to complete, in milliseconds. It avoids the client's backoff. */
 const ENDING_WAIT_MS = 2000;
-/** How often timeouts are checked, and ends that have failed are sent again, milliseconds. */
+/** Interval for checking timeouts and retrying failed transaction markers, in milliseconds. */
 const TICK_MS = 1000;
-/** An append ends with the id that reaches this length, bytes. */
+/** Target size of an append, in bytes. The id that reaches it is the last one. */
 const APPEND_BYTES = 256 * 1024;
-/** What a partition stores for a transaction besides its batches, bytes: the records of its begin and end, and the marker. */
+/** Bytes that a partition stores per transaction besides its batches: the begin and end records, and the marker. */
 const MARKER_BYTES = 200;
-/** Evictions of ids are logged at most this often, milliseconds. */
-const LOGGED_MS = 60_000;
-/** UTF-8 of the result that is kept with a commit, bytes. */
+/** Minimum interval between log lines about evictions, in milliseconds. */
+const LOG_INTERVAL_MS = 60_000;
+/** Maximum size of the result that is stored with a commit, in bytes of UTF-8. */
 export const RESULT_BYTES_MAX = 64 * 1024;
-/** Transactions in a list for another node, and the partitions and groups of each. */
+/** Maximum number of transactions in a list response, and of partitions and groups per transaction. */
 const LISTED_MAX = 1000;
 const LISTED_PARTS_MAX = 10;
 
-/** Who asks. */
+/** Identifies a transactional producer. */
 export interface Producer extends ProducerEpoch {
   readonly transactionalId: string;
 }
 
-/** Offsets that a group gets if the transaction is committed. */
+/** Offsets that are committed for a group if the transaction commits. */
 export interface TransactionOffsets {
   readonly groupId: string;
-  /** Who has consumed the messages. `null`: the producer doesn't say, and the group's members don't matter. */
+  /** The member that consumed the messages. If `null`, group membership is not validated. */
   readonly member: MemberOfGeneration | null;
-  /** `from`: only if the group has this position; `null`: none. Default: wherever it is. */
+  /** The offsets. `from` is the expected committed offset, or `null` for none. Without `from`, there is no check. */
   readonly offsets: readonly (OffsetToCommit & { readonly from?: number | null })[];
-  /** Whose share a new group is part of. */
+  /** The user whose memory share a new group is charged to. */
   readonly owner?: string;
-  /** Whether the transaction must be open already. Default: false. */
+  /** Whether the producer predates KIP-890, so that the transaction must already be open. Default: false. */
   readonly isOldProtocol?: boolean;
 }
 
-/** An id with its open or last transaction. */
+/** Describes a transactional id and its current or last transaction. */
 export interface TransactionReport extends Producer {
   readonly state: TransactionState;
   readonly owner: string;
   readonly timeoutMs: number;
-  /** When the transaction began, milliseconds since 1970; −1: there is none. */
+  /** Start time of the transaction, in milliseconds since the Unix epoch, or -1 if there is none. */
   readonly startedMs: number;
-  /** Once it is decided: those in which it hasn't ended yet. */
+  /** The transaction's partitions. After the decision, only those that don't have the marker yet. */
   readonly partitions: readonly string[];
-  /** Those with offsets that wait for the decision. */
+  /** The groups with pending transactional offsets. */
   readonly groups: readonly string[];
 }
 
-/** What it is made from. */
+/** Dependencies of a {@link TransactionCoordinator}. */
 export interface TransactionCoordinatorParts extends IdLimits {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly jobs: BackgroundJobs;
   readonly routes: Pick<Routes, "mustFindPartition">;
-  readonly cursors: Pick<Cursors, "positionsOf" | "table">;
+  readonly committedOffsets: Pick<CommittedOffsets, "fetchOffsets" | "table">;
   readonly groups: Pick<
     GroupCoordinator,
     "log" | "prepareCommits" | "validateTransactionalCommit" | "writer"
   >;
   readonly partitions: Pick<TransactionPartitions, "end">;
   readonly producerIds: Pick<CurrentTime, "isOwnProducerId" | "newProducerId">;
-  /** The longest timeout that a producer may ask for. */
+  /** Returns the maximum transaction timeout that a producer may request. */
   readonly timeoutMsMax: () => number;
   readonly storageQuotas: Pick<StorageQuotas, "charge">;
 }
 
-/** `offset`: of the id's next entry in the log, or of one before it in the same append. */
-type Change<T> = (id: TransactionalId, moment: CurrentTime & { readonly offset: number }) => T;
+/** A state transition. `offset` is the log offset of the id's next record, or an earlier one in the same append. */
+type Change<T> = (id: TransactionalId, now: CurrentTime & { readonly offset: number }) => T;
 
-interface Asked {
+interface QueuedRequest {
   readonly change: Change<unknown>;
-  readonly resolve: (answer: unknown) => void;
+  readonly resolve: (response: unknown) => void;
   readonly reject: (error: unknown) => void;
 }
 
-/** A changed id on its way into the log. */
+/** A changed id whose append is in flight. */
 interface Write {
   readonly id: TransactionalId;
   readonly growthBytes: number;
-  readonly asked: readonly Asked[];
-  /** Tell each of them its answer or its error. */
-  readonly answers: readonly (() => void)[];
+  readonly requests: readonly QueuedRequest[];
+  /** Callbacks that deliver each request's result or error. */
+  readonly responses: readonly (() => void)[];
 }
 
-/** What the coordinator knows while it is one. A new one replaces it: whoever still has the old one changes nothing. */
+/** The state of one period as coordinator. It is replaced when ownership is lost, so stale callbacks have no effect. */
 class Term {
   readonly ids: IdTable;
-  /** Ids with an append on its way, by their names. */
+  /** Ids with an append in flight, by name. */
   readonly writing: Map<string, TransactionalId> = new Map();
-  /** When open transactions time out, by the names of their ids. */
+  /** The timeout deadline of each open transaction, by id. */
   readonly deadlinesMs: Map<string, number> = new Map();
-  /** Resolves when the id's transaction has ended everywhere. */
+  /** For each completing id, a promise that resolves when all of its markers are committed. */
   readonly endings: Map<string, PromiseWithResolvers<void>> = new Map();
-  /** What sends each end again that has failed. */
+  /** Callbacks that resend failed markers. */
   retries: (() => void)[] = [];
-  /** Ids whose last entry doesn't say that their transaction has ended. */
+  /** Ids whose transaction has completed, but whose last record doesn't reflect that yet. */
   readonly unsaved: Set<string> = new Set();
 
   constructor(limits: IdLimits) {
     this.ids = new IdTable(limits);
   }
 
-  /** A changed copy of the id was discarded. The partitions that it has added no longer count. */
+  /** Called when a changed copy of the id is discarded. Stops counting the partitions that the copy added. */
   onUnwritten(name: string): void {
     const id = this.ids.get(name);
     this.ids.openShares.release(name);
@@ -174,9 +174,12 @@ class Term {
   }
 }
 
-/** One per node. Calls fail with {@link NotLeaderError} where another node coordinates. */
+/**
+ * Owns all transactional ids while this node is the coordinator. The broker and `TransactionCalls` call it. Calls fail
+ * with {@link NotLeaderError} on other nodes.
+ */
 export class TransactionCoordinator {
-  /** Number of idle ids that this node has evicted because their owner's share was full. */
+  /** Number of idle ids that this node has evicted because their owner's memory share was full. */
   evictedIds = 0;
   readonly #parts: TransactionCoordinatorParts;
   readonly #log: SegmentOwner;
@@ -184,24 +187,24 @@ export class TransactionCoordinator {
   readonly #markerJob: BackgroundJob;
   readonly #timeoutJob: BackgroundJob;
   #term: Term;
-  /** What waits to be decided, by the names of the ids. */
-  readonly #asked: Map<string, Asked[]> = new Map();
+  /** Queued requests, by transactional id. */
+  readonly #requests: Map<string, QueuedRequest[]> = new Map();
   #isScheduled = false;
-  readonly #evictionLog = new LogLimiter({ intervalMs: LOGGED_MS });
+  readonly #evictionLog = new LogLimiter({ intervalMs: LOG_INTERVAL_MS });
   #timer: Timer | null = null;
   #isStopped = false;
   readonly metrics: Metrics = [
     defineMetrics({
       walrus_transactional_id_evictions_total: counter(
-        "Idle transactional ids evicted because their user's share of memory was full.",
+        "Idle transactional ids evicted because their user's memory share was full.",
         () => this.evictedIds,
       ),
     }),
     {
       limit: "open_transactions",
-      what: "open transactions in one partition",
+      what: "open transactions per partition",
       advice:
-        "At the limit producers wait to begin a transaction. Add partitions, or end transactions sooner",
+        "At the limit, producers wait to begin a transaction. Add partitions, or use shorter transactions",
       max: OPEN_TRANSACTIONS_MAX,
       use: () => this.#term.ids.openShares.highestUse,
     },
@@ -212,18 +215,18 @@ export class TransactionCoordinator {
     const advice = 'See "A transaction stays open" in OPERATIONS.md';
     this.#markerJob = parts.jobs.register({
       name: "transaction-marker",
-      impact: "a decided transaction can't end in a partition, so its readers wait",
+      impact: "a transaction marker can't be written, which blocks read_committed consumers",
       advice,
     });
     this.#timeoutJob = parts.jobs.register({
       name: "transaction-timeout",
-      impact: "a transaction that has timed out can't be aborted, so readers wait",
+      impact: "a timed-out transaction can't be aborted, which blocks read_committed consumers",
       advice,
     });
     this.#term = new Term(parts);
     this.#log = parts.groups.log;
     this.#writer = parts.groups.writer;
-    this.#log.keep({ load: () => this.#load(), release: () => this.#release() });
+    this.#log.addState({ load: () => this.#load(), release: () => this.#release() });
   }
 
   /** See {@link TransactionalId.start}. @throws {InvalidTimeoutError | RejectedError | ShareFullError} */
@@ -234,22 +237,23 @@ export class TransactionCoordinator {
     const timeoutMsMax = this.#parts.timeoutMsMax();
     const { length } = transactionalId;
     if (length === 0 || length > NAME_CHARS_MAX) {
-      const text = `a transactional id has 1 to ${NAME_CHARS_MAX} characters, not ${length}`;
+      const text =
+        `invalid transactional id length ${length}: expected 1 to ${NAME_CHARS_MAX} characters`;
       throw new RejectedError(text);
     }
     if (!(start.timeoutMs > 0 && start.timeoutMs <= timeoutMsMax)) {
       throw new InvalidTimeoutError(
-        `a transaction's timeout is 1 to ${timeoutMsMax} ms, not ${start.timeoutMs}: ` +
-          `Raise transaction.max.timeout.ms of the nodes to allow more`,
+        `invalid transaction timeout ${start.timeoutMs} ms: expected 1 to ${timeoutMsMax} ms ` +
+          `(the nodes' transaction.max.timeout.ms)`,
       );
     }
-    const started = await this.#change(transactionalId, (id, moment) => id.start(start, moment));
+    const started = await this.#change(transactionalId, (id, now) => id.start(start, now));
     return { transactionalId, ...started };
   }
 
   /**
-   * For the old protocol: begins a transaction unless one is open, and adds all these partitions, or none. Returns an
-   * error or `null` for each.
+   * Handles AddPartitionsToTxn of the pre-KIP-890 protocol. Begins a transaction if none is open, and adds either all
+   * partitions or none. Returns an error or `null` per partition.
    */
   async addPartitions(producer: Producer, names: readonly string[]): Promise<(unknown | null)[]> {
     const { routes } = this.#parts;
@@ -279,17 +283,17 @@ export class TransactionCoordinator {
     );
   }
 
-  /** The change that adds partitions to the producer's transaction. Their markers are charged in advance. */
+  /** Returns the change that adds partitions to the producer's transaction. It charges their markers in advance. */
   #adding(
     producer: ProducerEpoch,
     partitions: readonly PartitionWithEpoch[],
   ): Change<TransactionNumber> {
-    return (id, moment) => {
+    return (id, now) => {
       const { openShares } = this.#term.ids;
       const before = id.saved.partitions.size;
       id.mustBeProducer(producer);
       openShares.mustHaveCapacity(id, partitions);
-      const transaction = id.add(producer, { partitions }, moment);
+      const transaction = id.add(producer, { partitions }, now);
       openShares.add(id, partitions);
       const markerBytes = MARKER_BYTES * (id.saved.partitions.size - before);
       this.#parts.storageQuotas.charge(id.saved.owner, "state", markerBytes);
@@ -298,37 +302,37 @@ export class TransactionCoordinator {
   }
 
   /**
-   * Adds offsets to the transaction. Returns an error or `null` for each. Of several commits for one position, the one
-   * that was stored last counts, whenever the transactions end: so each move says where it was stored.
+   * Adds offsets to the transaction, and returns an error or `null` per offset. The last commit in the log wins,
+   * regardless of the order in which transactions complete. So each pending offset records its position in the log.
    *
-   * @throws {PositionMovedError | OffsetPendingError} if a `from` doesn't hold, or may not. Abort the transaction then.
+   * @throws {PositionMovedError | OffsetPendingError} if a `from` doesn't match, or may not. The caller must abort.
    * @throws {GroupError} if the member may not commit.
    */
-  async addOffsets(producer: Producer, asked: TransactionOffsets): Promise<(unknown | null)[]> {
+  async addOffsets(producer: Producer, request: TransactionOffsets): Promise<(unknown | null)[]> {
     const { groups } = this.#parts;
-    const { groupId, isOldProtocol = false, member, offsets, owner: caller = "" } = asked;
+    const { groupId, isOldProtocol = false, member, offsets, owner: caller = "" } = request;
     const { found, owner } = await groups.prepareCommits(groupId, offsets, caller);
-    const moves = found.filter((each): each is Move => !(each instanceof Error));
+    const commits = found.filter((each): each is OffsetCommit => !(each instanceof Error));
     const conditions = offsets.filter(({ from }) => from !== undefined);
-    const errors = await this.#change(producer.transactionalId, (id, moment) => {
+    const errors = await this.#change(producer.transactionalId, (id, now) => {
       if (isOldProtocol) id.mustBeOpen(producer, null);
       else id.mustBeProducer(producer);
-      // ⛔ In the turn of the append: who gets the partition after this check finds the offset pending.
+      // ⛔ Validate in the turn of the append, so that any later owner of the partition sees the offset as pending.
       const errors = member === null
         ? []
-        : groups.validateTransactionalCommit(groupId, member, moves);
-      this.#mustBeAlone(id.name, groupId, conditions);
-      const pending = moves.filter((_, i) => !errors[i]).map((move) => {
-        // Only Kafka's clients name no condition, and only what they commit is forgotten after a while.
-        const note = conditions.length > 0 ? null : move.note;
-        const { topicEpoch, name: partition } = move.partition;
-        const storedAt = moment.offset;
-        const value = encodePosition({ ...move, note, storedAt }, owner);
+        : groups.validateTransactionalCommit(groupId, member, commits);
+      this.#mustHaveNoPendingOffsets(id.name, groupId, conditions);
+      const pending = commits.filter((_, i) => !errors[i]).map((commit) => {
+        // Only Kafka clients commit unconditionally, and only their offsets expire.
+        const commitMetadata = conditions.length > 0 ? null : commit.commitMetadata;
+        const { topicEpoch, name: partition } = commit.partition;
+        const storedAt = now.offset;
+        const value = encodeOffsetValue({ ...commit, commitMetadata, storedAt }, owner);
         return { groupId, partition, topicEpoch, storedAt, value };
       });
-      id.add(producer, { offsets: pending }, moment);
-      this.#writer.addPendingOffsets(groupId, moment.offset);
-      // The id's owner pays for its entries. It may be another user, and one without a quota.
+      id.add(producer, { offsets: pending }, now);
+      this.#writer.addPendingOffsets(groupId, now.offset);
+      // The id's owner pays for its records, but may be another user without a quota. So charge the caller too.
       if (caller !== id.saved.owner) {
         const bytes = pending.reduce(
           (sum, each) => sum + each.partition.length + (each.value?.length ?? 0),
@@ -338,12 +342,12 @@ export class TransactionCoordinator {
       }
       return errors;
     });
-    if (conditions.length > 0) await this.#mustBeAt(groupId, conditions);
+    if (conditions.length > 0) await this.#mustHaveCommitted(groupId, conditions);
     let next = 0;
     return found.map((each) => each instanceof Error ? each : errors[next++] ?? null);
   }
 
-  #mustBeAlone(name: string, groupId: string, offsets: TransactionOffsets["offsets"]): void {
+  #mustHaveNoPendingOffsets(name: string, groupId: string, offsets: TransactionOffsets["offsets"]): void {
     if (offsets.length === 0) return;
     const partitions = new Set(offsets.map(({ partition }) => partition));
     for (const { id, partition } of this.#pending(groupId)) {
@@ -353,23 +357,23 @@ export class TransactionCoordinator {
     }
   }
 
-  /** ⛔ After the offsets are pending: what was stored before them is read here, and what comes later replaces them. */
-  async #mustBeAt(groupId: string, offsets: TransactionOffsets["offsets"]): Promise<void> {
+  /** ⛔ Call it once the offsets are pending. Earlier commits are then visible here, and later ones supersede them. */
+  async #mustHaveCommitted(groupId: string, offsets: TransactionOffsets["offsets"]): Promise<void> {
     const names = offsets.map(({ partition }) => partition);
-    const positions = await this.#parts.cursors.positionsOf(groupId, names);
+    const positions = await this.#parts.committedOffsets.fetchOffsets(groupId, names);
     for (const { from, partition } of offsets) {
       const offset = positions.get(partition)?.offset ?? null;
       if (offset === from) continue;
       throw new PositionMovedError(
-        `${groupId} has ${offset === null ? "no position" : `the position ${offset}`} in ` +
-          `${partition}, not ${from ?? "none"}: read again from there`,
+        `group ${groupId} has committed ${offset === null ? "no offset" : `offset ${offset}`} in ` +
+          `${partition}, expected ${from ?? "none"}: resume from the committed offset`,
       );
     }
   }
 
   /**
-   * See {@link TransactionalId.end}. Resolves when the decision is committed. `isAwaited`: it also waits a moment for the
-   * partitions, so that the caller can read what it has written.
+   * See {@link TransactionalId.end}. Resolves when the decision is committed. With `isAwaited`, it also waits briefly
+   * for the markers, so that the caller can read its own writes.
    */
   async end(
     producer: Producer,
@@ -378,13 +382,13 @@ export class TransactionCoordinator {
     const { transactionalId } = producer;
     if (decision.result && new TextEncoder().encode(decision.result).length > RESULT_BYTES_MAX) {
       throw new RejectedError(
-        `the result of a transaction has more than ${RESULT_BYTES_MAX} bytes`,
+        `the transaction result exceeds the limit of ${RESULT_BYTES_MAX} bytes`,
       );
     }
-    const { isChanged, next } = await this.#change(transactionalId, (id, moment) => (
-      { next: id.end(producer, decision, moment), isChanged: id.isChanged }
+    const { isChanged, next } = await this.#change(transactionalId, (id, now) => (
+      { next: id.end(producer, decision, now), isChanged: id.isChanged }
     ));
-    // ⛔ With the old protocol, the end of a transaction that only the next coordinator knows looks like a repetition.
+    // ⛔ Before KIP-890, an EndTxn for a transaction that began on a newer coordinator looks like a duplicate here.
     if (!isChanged) await this.#log.confirm();
     if (decision.isAwaited) await this.#ended(transactionalId, ENDING_WAIT_MS);
     return { transactionalId, ...next };
@@ -392,18 +396,18 @@ export class TransactionCoordinator {
 
   /** See {@link TransactionalId.abort}. */
   async abort(transactionalId: string): Promise<boolean> {
-    const isAborted = await this.#change(transactionalId, (id, moment) => id.abort(moment));
+    const isAborted = await this.#change(transactionalId, (id, now) => id.abort(now));
     await this.#ended(transactionalId, ENDING_WAIT_MS);
     return isAborted;
   }
 
   /**
-   * The partitions in which a transaction may yet move the group. ⛔ Ask this first, and read the offsets then. An offset
-   * is pending from the turn in which it is appended. Otherwise:
+   * Returns the partitions in which the group has pending transactional offsets. ⛔ Call this before reading the
+   * offsets. An offset is pending from the turn in which its append starts. Otherwise:
    *
-   * 1. Member 1 sends its offset, 100. While that is appended, the group rebalances.
-   * 2. Member 2 asks for the offset, and gets the old one, 50.
-   * 3. Member 1 commits its transaction. Member 2 does 50 to 99 again.
+   * 1. Member 1 sends offset 100. While that is being appended, the group rebalances.
+   * 2. Member 2 fetches the committed offset, and gets the old value, 50.
+   * 3. Member 1 commits its transaction. Member 2 reprocesses offsets 50 to 99.
    */
   pendingOf(groupId: string): Promise<string[]> {
     return this.#read(
@@ -411,7 +415,7 @@ export class TransactionCoordinator {
     );
   }
 
-  /** The group's offsets in open transactions, and in the appends that are on their way. */
+  /** Yields the group's offsets in open transactions and in appends in flight. */
   *#pending(groupId: string): Iterable<{ id: string; partition: string }> {
     const { ids, writing } = this.#term;
     for (const id of [...ids.unfinished, ...writing.values()]) {
@@ -421,7 +425,7 @@ export class TransactionCoordinator {
     }
   }
 
-  /** `null`: there is no such id. */
+  /** Describes a transactional id. Returns `null` if it doesn't exist. */
   describe(transactionalId: string): Promise<TransactionReport | null> {
     return this.#read(({ ids }) => {
       const id = ids.get(transactionalId);
@@ -429,14 +433,14 @@ export class TransactionCoordinator {
     });
   }
 
-  /** The id whose open or ending transaction has this number; `null`: none has. */
+  /** Returns the id whose open or completing transaction has this number, or `null`. */
   idOf(transaction: TransactionNumber): Promise<string | null> {
     return this.#read(({ ids }) =>
       [...ids.unfinished].find(({ saved }) => saved.transaction === transaction)?.name ?? null
     );
   }
 
-  /** The oldest transactions that are open or ending, with the first of their partitions and groups. */
+  /** Lists the oldest open or completing transactions, each with its first few partitions and groups. */
   unfinished(): Promise<TransactionReport[]> {
     return this.#read(({ ids }) =>
       [...ids.unfinished].sort((a, b) => a.saved.startedMs - b.saved.startedMs)
@@ -444,7 +448,7 @@ export class TransactionCoordinator {
     );
   }
 
-  /** Lists all ids without their partitions and groups, if this node coordinates them; otherwise none. */
+  /** Lists all ids, without partitions and groups. Returns an empty list if this node is not the coordinator. */
   async list(): Promise<TransactionReport[]> {
     try {
       const ids = await this.#log.serve(() => [...this.#term.ids.all()]);
@@ -457,7 +461,7 @@ export class TransactionCoordinator {
     }
   }
 
-  /** ⛔ "There is none" is true only while no other node can have taken over. */
+  /** ⛔ Confirms ownership after the read. A "not found" is only valid if no other node has become coordinator. */
   #read<T>(read: (term: Term) => T): Promise<T> {
     return this.#log.serve(async () => {
       const found = read(this.#term);
@@ -466,12 +470,12 @@ export class TransactionCoordinator {
     });
   }
 
-  /** Like {@link #ask}. If the id's last transaction is still ending, it waits for that. */
+  /** Like {@link #enqueue}, but waits and retries if the id's previous transaction is still completing. */
   async #change<T>(name: string, change: Change<T>): Promise<T> {
     const { clock } = this.#parts;
     for (let deadlineMs: number | undefined;;) {
       try {
-        return await this.#ask(name, change);
+        return await this.#enqueue(name, change);
       } catch (error) {
         if (!(error instanceof TransactionEndingError)) throw error;
         deadlineMs ??= clock.nowMs() + ENDING_WAIT_MS;
@@ -480,26 +484,26 @@ export class TransactionCoordinator {
     }
   }
 
-  /** Waits until no transaction of the id is ending. Returns false if that takes longer. */
+  /** Waits for the id's completing transaction, if any. Returns false on timeout. */
   async #ended(name: string, limitMs: number): Promise<boolean> {
     const ending = this.#term.endings.get(name);
     if (limitMs <= 0) return false;
     return ending === undefined || await withLimit(this.#parts.clock, limitMs, ending.promise);
   }
 
-  /** Settles as `change` does, once what it has changed is committed. */
-  #ask<T>(name: string, change: Change<T>): Promise<T> {
+  /** Queues a change. Settles with its result or error once the change is committed. */
+  #enqueue<T>(name: string, change: Change<T>): Promise<T> {
     return new Promise((resolve, reject) => {
-      const asked = { change, resolve: resolve as Asked["resolve"], reject };
-      const others = this.#asked.get(name);
-      if (others === undefined) this.#asked.set(name, [asked]);
-      else others.push(asked);
+      const request = { change, resolve: resolve as QueuedRequest["resolve"], reject };
+      const others = this.#requests.get(name);
+      if (others === undefined) this.#requests.set(name, [request]);
+      else others.push(request);
       this.#schedule();
     });
   }
 
   #schedule(): void {
-    if (this.#isScheduled || this.#asked.size === 0) return;
+    if (this.#isScheduled || this.#requests.size === 0) return;
     this.#isScheduled = true;
     this.#parts.clock.soon(() =>
       this.#log.serve(() => {
@@ -507,13 +511,13 @@ export class TransactionCoordinator {
         this.#decide();
       }).catch((error) => {
         this.#isScheduled = false;
-        for (const asked of this.#asked.values()) for (const { reject } of asked) reject(error);
-        this.#asked.clear();
+        for (const requests of this.#requests.values()) for (const { reject } of requests) reject(error);
+        this.#requests.clear();
       })
     );
   }
 
-  /** Decides what is asked, and begins to append it. */
+  /** Applies the queued requests, and starts their append. */
   #decide(): void {
     const term = this.#term;
     const { baseOffset, segment } = this.#log.next;
@@ -521,31 +525,31 @@ export class TransactionCoordinator {
     const wallMs = Math.max(0, Math.round(clock.wallMs()));
     const append = this.#writer.begin(PREPAID);
     const writes: Write[] = [];
-    for (const [name, asked] of this.#asked) {
+    for (const [name, requests] of this.#requests) {
       if (term.writing.has(name)) continue;
       const transaction = transactionNumber(segment, append.end - baseOffset);
-      const moment = { wallMs, transaction, isOwnProducerId, newProducerId, offset: append.end };
+      const now = { wallMs, transaction, isOwnProducerId, newProducerId, offset: append.end };
       const id = term.ids.get(name)?.copy() ?? TransactionalId.unknown(name);
-      const answers = asked.map((each) => this.#apply(each, id, moment));
-      this.#asked.delete(name);
+      const responses = requests.map((each) => this.#apply(each, id, now));
+      this.#requests.delete(name);
       if (!id.isChanged) {
-        for (const answer of answers) answer();
+        for (const respond of responses) respond();
         continue;
       }
       const growthBytes = term.ids.growthBy(id);
       if (!this.#freeCapacity(id, growthBytes, append)) {
         term.onUnwritten(name);
-        for (const { reject } of asked) reject(this.#full(id));
+        for (const { reject } of requests) reject(this.#shareFullError(id));
         continue;
       }
       term.ids.shares.add(id.share, growthBytes);
       term.writing.set(name, id);
-      writes.push({ id, growthBytes, asked, answers });
-      // ⛔ One append. If this node died between a decision and its offsets, the group would do committed work again.
-      append.payer = id.saved.owner;
+      writes.push({ id, growthBytes, requests, responses });
+      // ⛔ The decision and its offsets must be one append. A crash between them would make the group reprocess input.
+      append.quotaOwner = id.saved.owner;
       id.writeTo(append);
-      for (const { topicEpoch, groupId: cursor, partition, ...pending } of id.committedOffsets) {
-        append.commit({ partition: { name: partition, topicEpoch }, cursor, ...pending });
+      for (const { topicEpoch, groupId, partition, ...pending } of id.committedOffsets) {
+        append.commitPending({ partition: { name: partition, topicEpoch }, groupId, ...pending });
       }
       if (append.entries.bytes.length < APPEND_BYTES) continue;
       this.#schedule();
@@ -554,18 +558,18 @@ export class TransactionCoordinator {
     if (append.entries.count > 0) void this.#write(term, append, writes);
   }
 
-  /** Returns what tells the outcome. */
+  /** Applies one request, and returns a callback that delivers its outcome. */
   #apply(
-    { change, reject, resolve }: Asked,
+    { change, reject, resolve }: QueuedRequest,
     id: TransactionalId,
-    moment: Parameters<Change<unknown>>[1],
+    now: Parameters<Change<unknown>>[1],
   ): () => void {
     try {
-      const answer = change(id, moment);
-      return () => resolve(answer);
+      const response = change(id, now);
+      return () => resolve(response);
     } catch (error) {
       if (error instanceof TransactionEndingError) return () => reject(error);
-      // Programs end at some refusals, and another coordinator may know better by now.
+      // Some rejections are fatal for the client, so first confirm that this coordinator's state is current.
       return () => this.#log.confirm().then(() => reject(error), reject);
     }
   }
@@ -573,38 +577,38 @@ export class TransactionCoordinator {
   async #write(term: Term, append: OffsetAppend, writes: readonly Write[]): Promise<void> {
     const failure = await this.#writer.append(append).then(() => null, (error) => ({ error }));
     const isCertain = failure === null || isRejection(failure.error);
-    // ⛔ The append may be committed later. Until the log has been read again, nothing is said about any id: a client that
-    // hears "no commit" would abort.
+    // ⛔ The append may still commit. Serve no requests until the log is reloaded, because a client that is told
+    // "not committed" would abort.
     if (!isCertain && term === this.#term) this.#log.release();
-    for (const { answers, asked, growthBytes, id } of writes) {
+    for (const { responses, requests, growthBytes, id } of writes) {
       term.writing.delete(id.name);
       term.ids.shares.add(id.share, -growthBytes);
       if (failure !== null) {
         term.onUnwritten(id.name);
-        for (const { reject } of asked) reject(failure.error);
+        for (const { reject } of requests) reject(failure.error);
       } else {
         if (term === this.#term) this.#put(id);
-        for (const answer of answers) answer();
+        for (const respond of responses) respond();
       }
     }
     this.#schedule();
   }
 
-  /** Forgets idle ids of the same owner, by adding to `append`, until this one has room. Returns whether it may be written. */
+  /** Evicts the owner's idle ids, with tombstones in `append`, until `id` fits. Returns whether it may be written. */
   #freeCapacity(id: TransactionalId, growthBytes: number, append: OffsetAppend): boolean {
     const { ids, writing } = this.#term;
     const { saved: { state }, share } = id;
     const hasCapacity = () => growthBytes <= 0 || ids.shares.capacityFor(share) >= growthBytes;
     if (hasCapacity()) return true;
-    append.payer = PREPAID;
+    append.quotaOwner = PREPAID;
     for (const { name } of ids.evictable(share)) {
       if (name === id.name || writing.has(name)) continue;
-      this.#forget(name, append);
-      // The ids of HTTP requests are made to be evicted, and have their own share.
+      this.#deleteId(name, append);
+      // Eviction is expected for the ids of HTTP requests, which have a separate share.
       if (!isReservedId(name)) this.#recordEviction(name, id.saved.owner);
       if (hasCapacity()) return true;
     }
-    // What has begun can always end.
+    // A transaction that has begun can always complete, even above the limit.
     return state !== "empty" && state !== "open";
   }
 
@@ -613,25 +617,25 @@ export class TransactionCoordinator {
     this.evictedIds++;
     if (!this.#evictionLog.admit(clock.nowMs())) return;
     const fields = { user, id: name, total: this.evictedIds };
-    logger.log("warn", "idle transactional ids were evicted: their owner's share is full", fields);
+    logger.log("warn", "evicted idle transactional ids; the user's memory share is full", fields);
   }
 
-  /** If the tombstone is lost, the next coordinator knows an id too many. */
-  #forget(name: string, append: OffsetAppend): void {
+  /** Deletes an id. If the tombstone is lost, the next coordinator merely loads one extra idle id. */
+  #deleteId(name: string, append: OffsetAppend): void {
     this.#term.ids.remove(name);
     this.#term.unsaved.delete(name);
     append.saveId(name, null);
   }
 
-  #full({ saved: { owner }, share }: TransactionalId): ShareFullError {
+  #shareFullError({ saved: { owner }, share }: TransactionalId): ShareFullError {
     const { shares } = this.#term.ids;
     return new ShareFullError(
-      `${owner} has no room for more transactions: its open ones take ${shares.usedBy(share)} ` +
-        `bytes, and all ids together ${shares.total} of at most ${shares.max}. End some`,
+      `user ${owner} has reached its memory limit for transactions (${shares.usedBy(share)} bytes ` +
+        `used; all users: ${shares.total} of ${shares.max}): commit or abort open transactions`,
     );
   }
 
-  /** The id's entry is committed. `openMs`: for how long a transaction that is new here has been open. */
+  /** Installs an id whose record is committed. `openMs` is the age of a transaction that was loaded from the log. */
   #put(id: TransactionalId, openMs = 0): void {
     const term = this.#term;
     const { name, saved: { state, timeoutMs, transaction } } = id;
@@ -650,7 +654,7 @@ export class TransactionCoordinator {
     if (!id.isIdle) this.#arm();
   }
 
-  /** Tells one partition how the transaction has ended, until it says that this is committed. */
+  /** Sends the transaction marker to one partition, and retries until it is committed. */
   #send(term: Term, id: TransactionalId, end: TransactionEnd): void {
     const subject = `${end.partition}, transactional id ${id.name}`;
     this.#markerJob.track(this.#parts.partitions.end(end), subject).then(() => {
@@ -680,39 +684,39 @@ export class TransactionCoordinator {
     for (const [name, deadlineMs] of term.deadlinesMs) {
       if (deadlineMs <= nowMs) this.#timeOut(term.ids.get(name)!);
     }
-    // Otherwise each new coordinator would send these ends again. A busy id says it with its next transaction.
+    // Persist completions, or every new coordinator would resend the markers. A busy id does so with its next write.
     for (const name of term.unsaved) {
-      this.#ask(name, (id) => id.isIdle && id.save()).catch(() => {});
+      this.#enqueue(name, (id) => id.isIdle && id.save()).catch(() => {});
     }
     if (term.ids.unfinished.size > 0 || term.unsaved.size > 0) this.#arm();
   }
 
-  /** If it fails, the next tick tries again. */
+  /** Aborts a timed-out transaction. If that fails, the next tick retries. */
   #timeOut({ name, saved: { owner, timeoutMs, transaction } }: TransactionalId): void {
-    const abort = this.#ask(
+    const abort = this.#enqueue(
       name,
-      (id, moment) => id.saved.transaction === transaction && id.abort(moment),
+      (id, now) => id.saved.transaction === transaction && id.abort(now),
     );
     this.#timeoutJob.track(abort, name)
       .then((isAborted) => {
         const fields = { id: name, user: owner, timeoutMs };
-        if (isAborted) this.#parts.logger.log("info", "a transaction has timed out", fields);
+        if (isAborted) this.#parts.logger.log("info", "aborted a timed-out transaction", fields);
       }, () => {});
   }
 
   /**
-   * Called when metadata of the topic of committed offsets changes. A new coordinator doesn't wait to be asked: readers wait
-   * for the transactions that it finds.
+   * Called when the metadata of the offsets topic changes. A new coordinator loads its state eagerly, because open
+   * transactions block consumers.
    */
   check(): void {
     this.#log.check();
-    if (this.#isStopped || !this.#log.isHere) return;
+    if (this.#isStopped || !this.#log.isLocal) return;
     this.#log.serve(() => {}).catch(() => this.#arm());
   }
 
-  /** Called regularly. Forgets ids that have been idle for {@link IDLE_EXPIRY_MS}. */
+  /** Deletes ids that have been idle for {@link IDLE_EXPIRY_MS}. Called periodically. */
   async expire(): Promise<void> {
-    if (!this.#log.isHere) return;
+    if (!this.#log.isLocal) return;
     await this.#log.serve(() => {
       const { ids, writing } = this.#term;
       const beforeMs = earliestWallMs(this.#parts.clock) - IDLE_EXPIRY_MS;
@@ -720,7 +724,7 @@ export class TransactionCoordinator {
       for (const idle of ids.idle) {
         for (const { name, saved } of idle) {
           if (saved.usedMs >= beforeMs || append.entries.count === EVICTION_BATCH_SIZE) break;
-          if (!writing.has(name)) this.#forget(name, append);
+          if (!writing.has(name)) this.#deleteId(name, append);
         }
       }
       return this.#writer.append(append);
@@ -732,11 +736,11 @@ export class TransactionCoordinator {
     this.#timer?.cancel();
   }
 
-  /** The coordinator of groups has read the log. */
+  /** Loads the ids from the offset table, which the group coordinator has already refreshed. */
   async #load(): Promise<void> {
     const ids: TransactionalId[] = [];
     await this.#parts.clock.turns.forEach(
-      [...this.#parts.cursors.table.transactionalIds],
+      [...this.#parts.committedOffsets.table.transactionalIds],
       ([name, stored]) => {
         ids.push(TransactionalId.decode(name, stored));
       },
@@ -746,7 +750,7 @@ export class TransactionCoordinator {
       (id) => {
         if (id.isIdle) return this.#put(id);
         this.#term.ids.openShares.add(id, id.saved.partitions.values());
-        // ⛔ The start has the latest possible date, and this is the earliest. So one wrong clock aborts nothing early.
+        // ⛔ Use the lower bound of the age, so that one skewed clock can't abort a transaction early.
         this.#put(id, Math.max(0, earliestWallMs(this.#parts.clock) - id.saved.startedMs));
       },
     );
@@ -756,13 +760,13 @@ export class TransactionCoordinator {
     this.#markerJob.reset();
     this.#timeoutJob.reset();
     for (const { resolve } of this.#term.endings.values()) resolve();
-    // This node may be the owner still, and then nobody else ends these transactions.
+    // This node may still be the owner, in which case no other node completes these transactions.
     if (this.#term.ids.unfinished.size > 0 || this.#term.writing.size > 0) this.#arm();
     this.#term = new Term(this.#parts);
   }
 }
 
-/** `partsMax`: so many of its partitions, and of its groups. */
+/** Describes an id, with at most `partsMax` partitions and `partsMax` groups. */
 function reportOf({ name, saved }: TransactionalId, partsMax = Infinity): TransactionReport {
   const { offsets, owner, partitions, producer, startedMs, state, timeoutMs } = saved;
   const groups = new Set(offsets.values().map(({ groupId }) => groupId));

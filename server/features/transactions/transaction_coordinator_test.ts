@@ -19,30 +19,30 @@ import {
   UnavailableError,
 } from "../../common/mod.ts";
 import type { KeyedMessages } from "../../records/mod.ts";
-import { type Cursors, decodeEntry, OffsetTable } from "../groups/offsets/mod.ts";
-import { GroupCoordinator, NOBODY } from "../groups/mod.ts";
+import { type CommittedOffsets, decodeOffsetRecord, OffsetTable } from "../groups/offsets/mod.ts";
+import { GroupCoordinator, NON_MEMBER } from "../groups/mod.ts";
 import { MetadataState } from "../../metadata/mod.ts";
 import type { Routes } from "../../partitions/mod.ts";
 import { type Producer, TransactionCoordinator } from "./transaction_coordinator.ts";
 
 const TIMEOUT_MS = 60_000;
 const DAY_MS = 24 * 3600 * 1000;
-/** Open transactions of a partition. */
+/** The limit on open transactions per partition. */
 const OPEN_MAX = 30;
 const PARTITION = { name: "t", topicEpoch: 1 };
 
-/** The log of one node, which can be restarted, and partitions that note what they are told. */
+/** A test harness with a restartable coordinator, its log, and partitions that record their markers. */
 class World {
   readonly clock = new SimClock();
-  /** The appends that are committed. */
+  /** The committed appends. */
   readonly appends: KeyedMessage[][] = [];
   readonly ends: TransactionEnd[] = [];
   /** An append is committed when this resolves. */
   committing: Promise<void> = Promise.resolve();
-  /** What appends are told at once. After an unknown outcome they are committed all the same. */
+  /** The error with which appends fail immediately. An append with an unknown outcome is still committed. */
   failure: Error | null = null;
   arePartitionsAway = false;
-  /** Whether another node has taken over, and this one doesn't know. */
+  /** Whether another node has become coordinator without this one noticing. */
   isReplaced = false;
   groups!: GroupCoordinator;
   coordinator!: TransactionCoordinator;
@@ -56,7 +56,7 @@ class World {
     this.restart();
   }
 
-  /** Another coordinator goes on with the same log. */
+  /** Starts a new coordinator on the same log. */
   restart(): void {
     this.coordinator?.stop();
     this.groups?.stop();
@@ -80,17 +80,17 @@ class World {
       segments: { led: () => ({ number: 1, baseOffset: 0, writer, appendKeyedMessages }) },
     });
     const table = new OffsetTable();
-    const cursors = fake<Cursors>({
+    const committedOffsets = fake<CommittedOffsets>({
       table,
       refresh: () => Promise.resolve(void this.#readInto(table)),
-      positionsOf: (group: string) => {
-        const place = this.#readInto(table).placeOf(PARTITION, group);
+      fetchOffsets: (group: string) => {
+        const place = this.#readInto(table).offsetOf(PARTITION, group);
         return Promise.resolve(new Map(place === undefined ? [] : [["t", place]]));
       },
     });
     const parts = {
       clock,
-      cursors,
+      committedOffsets,
       routes,
       logger: silentLogger,
       storageQuotas: noStorageQuotas(clock),
@@ -103,7 +103,7 @@ class World {
       isLive: () => true,
       assumedCoordinator: () => null,
       register: () => Promise.resolve(),
-      passOn: () => Promise.resolve(),
+      forwardCommits: () => Promise.resolve(),
       metadata: { state, topicsVersion: 1 },
     });
     const end = (end: TransactionEnd) => {
@@ -132,7 +132,7 @@ class World {
     return this.failure === null ? this.#lastAppend : Promise.reject(this.failure);
   }
 
-  /** The log ends where it is committed, and takes appends again. */
+  /** Truncates the log to its committed records, and accepts appends again. */
   takeBack(): void {
     this.#log.endOffset = this.appends.flat().length;
     this.#lastAppend = this.committing = Promise.resolve();
@@ -140,19 +140,19 @@ class World {
 
   #readInto(table: OffsetTable): OffsetTable {
     for (const entry of this.appends.flat().slice(table.end)) {
-      table.apply(decodeEntry(entry), entry.offset);
+      table.apply(decodeOffsetRecord(entry), entry.offset);
     }
     return table;
   }
 
-  /** Appends wait from here on, until what this returns is called. */
+  /** Blocks appends until the returned function is called. */
   hold(): () => void {
     const { promise, resolve } = Promise.withResolvers<void>();
     this.committing = promise;
     return resolve;
   }
 
-  /** Lets time pass. Returns whether the promise has settled meanwhile. */
+  /** Advances the clock. Returns whether the promise has settled. */
   async pass(ms: number, promise?: Promise<unknown>): Promise<boolean> {
     let isSettled = false;
     promise?.catch(() => {}).then(() => isSettled = true);
@@ -169,7 +169,7 @@ class World {
     return this.coordinator.join(join);
   }
 
-  /** A producer whose open transaction has a partition. */
+  /** Returns a producer with an open transaction in one partition. */
   async open(name = "id", owner = "ann"): Promise<Producer> {
     const producer = await this.init(name, owner);
     await this.clock.settle(this.join(producer));
@@ -181,12 +181,12 @@ class World {
     return this.coordinator.addOffsets(producer, { groupId: "g", member: null, offsets });
   }
 
-  /** A commit outside of transactions, with one entry for each of `offsets`. */
+  /** Commits outside a transaction, with one record for each of `offsets`. */
   commit(offsets: number | number[], fields = {}, caller = ""): Promise<unknown> {
     const all = [offsets].flat().map((offset) => (
       { partition: "t", offset, leaderEpoch: -1, metadata: "", ...fields }
     ));
-    return this.groups.commit("g", NOBODY, all, caller);
+    return this.groups.commit("g", NON_MEMBER, all, caller);
   }
 
   /** Returns whether the commit was appended. */
@@ -201,7 +201,7 @@ class World {
   }
 
   get position(): number | undefined {
-    return this.#readInto(new OffsetTable()).placeOf(PARTITION, "g")?.offset;
+    return this.#readInto(new OffsetTable()).offsetOf(PARTITION, "g")?.offset;
   }
 
   async stateOf(name = "id"): Promise<string | undefined> {
@@ -214,7 +214,7 @@ class World {
   }
 }
 
-Deno.test("TransactionCoordinator tells nobody of a decision before it is committed", async () => {
+Deno.test("TransactionCoordinator doesn't expose a decision before it is committed", async () => {
   const world = new World();
   const producer = await world.open();
   const goOn = world.hold();
@@ -228,7 +228,7 @@ Deno.test("TransactionCoordinator tells nobody of a decision before it is commit
   assert.deepEqual([world.ends.length, await world.stateOf()], [1, "committed"]);
 });
 
-Deno.test("TransactionCoordinator says nothing after an unknown outcome until it knows it", async () => {
+Deno.test("TransactionCoordinator serves no request after an unknown outcome until it has reloaded", async () => {
   const world = new World();
   const producer = await world.open();
   const goOn = world.hold();
@@ -238,11 +238,11 @@ Deno.test("TransactionCoordinator says nothing after an unknown outcome until it
   const aborted = world.coordinator.end(producer, { isCommit: false });
   assert.equal(await world.pass(100, aborted), false);
   goOn();
-  await assert.rejects(world.clock.settle(aborted), /has committed its transaction already/);
+  await assert.rejects(world.clock.settle(aborted), /has already committed its transaction/);
   assert.deepEqual(world.ends.map(({ isCommit }) => isCommit), [true]);
 });
 
-Deno.test("TransactionCoordinator keeps a transaction open whose decision a full disk refuses", async () => {
+Deno.test("TransactionCoordinator keeps a transaction open if a full disk rejects its decision", async () => {
   const world = new World();
   const producer = await world.open();
   world.failure = new DiskFullError("full");
@@ -253,7 +253,7 @@ Deno.test("TransactionCoordinator keeps a transaction open whose decision a full
   assert.equal(await world.stateOf(), "aborted");
 });
 
-Deno.test("TransactionCoordinator appends what comes in one turn together", async () => {
+Deno.test("TransactionCoordinator batches the requests of one turn into one append", async () => {
   const world = new World();
   const producers = [await world.init("a"), await world.init("b")];
   const joins = producers.flatMap((each) => ["t", "t/1"].map((name) => world.join(each, name)));
@@ -262,7 +262,7 @@ Deno.test("TransactionCoordinator appends what comes in one turn together", asyn
   assert.deepEqual(world.appends.map(({ length }) => length), [1, 1, 2]);
 });
 
-Deno.test("TransactionCoordinator ends what the last one has decided, without being asked", async () => {
+Deno.test("TransactionCoordinator completes its predecessor's decided transactions on its own", async () => {
   const world = new World();
   world.arePartitionsAway = true;
   const next = await world.end(await world.open());
@@ -272,13 +272,13 @@ Deno.test("TransactionCoordinator ends what the last one has decided, without be
   world.arePartitionsAway = false;
   await world.pass(5000);
   assert.deepEqual(world.ends.map(({ isCommit }) => isCommit), [true]);
-  // The log says by now that it has ended.
+  // The completion is now in the log.
   world.restart();
   await world.pass(5000);
   assert.equal(world.ends.length, 1);
 });
 
-Deno.test("TransactionCoordinator aborts a transaction after its timeout, and not the next one", async () => {
+Deno.test("TransactionCoordinator aborts a timed-out transaction, but not the next one", async () => {
   const world = new World();
   const first = await world.open();
   await world.pass(TIMEOUT_MS - 1000);
@@ -296,7 +296,7 @@ Deno.test("TransactionCoordinator aborts a transaction after its timeout, and no
   );
 });
 
-Deno.test("TransactionCoordinator has an offset pending from its append until the decision is committed", async () => {
+Deno.test("TransactionCoordinator reports an offset as pending from its append until the decision is committed", async () => {
   const world = new World();
   const producer = await world.init();
   const pending = () => world.clock.settle(world.coordinator.pendingOf("g"));
@@ -318,10 +318,10 @@ Deno.test("TransactionCoordinator has an offset pending from its append until th
   assert.equal(world.appends.at(-1)!.length, 2, "the decision and its offset are one append");
 });
 
-Deno.test("TransactionCoordinator lets the offset count that was stored last, and none that is aborted", async () => {
+Deno.test("TransactionCoordinator applies the last stored offset, and never an aborted one", async () => {
   const world = new World();
   const commit = (offset: number) =>
-    world.groups.commit("g", NOBODY, [{ partition: "t", offset, leaderEpoch: -1, metadata: "" }]);
+    world.groups.commit("g", NON_MEMBER, [{ partition: "t", offset, leaderEpoch: -1, metadata: "" }]);
   const [a, b, c] = [await world.init("a"), await world.init("b"), await world.init("c")];
   await world.clock.settle(world.addOffset(a, 10));
   await world.clock.settle(commit(20));
@@ -334,9 +334,9 @@ Deno.test("TransactionCoordinator lets the offset count that was stored last, an
   assert.equal(world.position, 30);
 });
 
-Deno.test("TransactionCoordinator appends no offset behind one that was stored later", async () => {
+Deno.test("TransactionCoordinator never appends an offset that a later commit has superseded", async () => {
   const commit = (world: World) =>
-    world.groups.commit("g", NOBODY, [{
+    world.groups.commit("g", NON_MEMBER, [{
       partition: "t",
       offset: 30,
       leaderEpoch: -1,
@@ -391,7 +391,7 @@ Deno.test("TransactionCoordinator appends no offset behind one that was stored l
   }
 });
 
-Deno.test("TransactionCoordinator lets only one transaction move a group from a position", async () => {
+Deno.test("TransactionCoordinator lets only one conditional commit from the same offset succeed", async () => {
   const world = new World();
   const [a, b] = [await world.init("a"), await world.init("b")];
   const both = [a, b].map((each) => world.addOffset(each, 10, { from: null }));
@@ -406,7 +406,7 @@ Deno.test("TransactionCoordinator lets only one transaction move a group from a 
   await world.clock.settle(world.addOffset(await world.end(b, false), 20, { from: 10 }));
 });
 
-Deno.test("TransactionCoordinator refuses offsets of a member that the group doesn't have", async () => {
+Deno.test("TransactionCoordinator rejects offsets from an unknown group member", async () => {
   const world = new World();
   const offsets = [{ partition: "t", offset: 1, leaderEpoch: -1, metadata: "" }];
   const member = { generation: 3, memberId: "gone", instanceId: null };
@@ -415,7 +415,7 @@ Deno.test("TransactionCoordinator refuses offsets of a member that the group doe
   assert.equal(await world.stateOf(), "empty");
 });
 
-Deno.test("TransactionCoordinator that was replaced answers nothing from its memory", async () => {
+Deno.test("A stale TransactionCoordinator serves no request from memory", async () => {
   const world = new World();
   const producer = await world.open();
   const end = () => world.coordinator.end(producer, { isCommit: true, isOldProtocol: true });
@@ -426,7 +426,7 @@ Deno.test("TransactionCoordinator that was replaced answers nothing from its mem
   await assert.rejects(world.clock.settle(world.coordinator.pendingOf("g")), NotLeaderError);
 });
 
-Deno.test("TransactionCoordinator forgets an owner's oldest idle ids to have room, and no others", async () => {
+Deno.test("TransactionCoordinator evicts only the oldest idle ids of the owner whose share is full", async () => {
   const world = new World({ memoryBytesMax: 5000 });
   await world.init("bob's", "bob");
   await world.init("$ann's key");
@@ -442,7 +442,7 @@ Deno.test("TransactionCoordinator forgets an owner's oldest idle ids to have roo
   await world.open("another", "bob");
 });
 
-Deno.test("TransactionCoordinator.expire() forgets ids that were idle for a week", async () => {
+Deno.test("TransactionCoordinator.expire() deletes ids that were idle for a week", async () => {
   const world = new World();
   await world.init("old");
   await world.pass(2 * DAY_MS);
@@ -453,7 +453,7 @@ Deno.test("TransactionCoordinator.expire() forgets ids that were idle for a week
   assert.deepEqual(await world.names(), ["new"]);
 });
 
-Deno.test("TransactionCoordinator counts a timeout from the transaction's start, also after a failover", async () => {
+Deno.test("TransactionCoordinator measures the timeout from the transaction's start, even after a failover", async () => {
   const world = new World();
   await world.open();
   await world.pass(TIMEOUT_MS - 10_000);
@@ -464,7 +464,7 @@ Deno.test("TransactionCoordinator counts a timeout from the transaction's start,
   assert.equal(await world.stateOf(), "aborted");
 });
 
-Deno.test("TransactionCoordinator takes the earliest possible date for a transaction's age", async () => {
+Deno.test("TransactionCoordinator uses the lower bound of the current time for a transaction's age", async () => {
   const world = new World(), { clock } = world;
   await world.open();
   const wallMs = clock.wallMs.bind(clock);
@@ -474,7 +474,7 @@ Deno.test("TransactionCoordinator takes the earliest possible date for a transac
   assert.equal(await world.stateOf(), "open");
 });
 
-Deno.test("TransactionCoordinator evicts ids that are used once before those in use, and counts them", async () => {
+Deno.test("TransactionCoordinator evicts single-use ids before reused ones, and counts evictions", async () => {
   for (const transactions of [0, 1]) {
     const world = new World({ memoryBytesMax: 10_000 });
     const use = async (name: string, count: number) => {
@@ -496,7 +496,7 @@ Deno.test("TransactionCoordinator evicts ids that are used once before those in 
   }
 });
 
-Deno.test("TransactionCoordinator leaves others a share of a partition's open transactions", async () => {
+Deno.test("TransactionCoordinator limits a user to a fair share of a partition's open transactions", async () => {
   const world = new World();
   const open: Producer[] = [];
   for (let i = 0; i < OPEN_MAX * 2 / 3; i++) open.push(await world.open(`ann${i}`));
@@ -514,7 +514,7 @@ Deno.test("TransactionCoordinator leaves others a share of a partition's open tr
   await world.clock.settle(world.join(late));
 });
 
-Deno.test("An unchanged commit is written only once an hour", async () => {
+Deno.test("A redundant commit is written only once an hour", async () => {
   const world = new World();
   const written = [];
   for (let minutes = 0; minutes <= 125; minutes += 25) {
@@ -534,7 +534,7 @@ Deno.test("An unchanged commit is written only once an hour", async () => {
   }
 });
 
-Deno.test("An unchanged commit is written behind one that is in flight", async () => {
+Deno.test("A redundant commit is written if another commit is in flight", async () => {
   const world = new World();
   await world.isWritten(5);
   const release = world.hold();
@@ -547,7 +547,7 @@ Deno.test("An unchanged commit is written behind one that is in flight", async (
   assert.equal(world.position, 5);
 });
 
-Deno.test("An unchanged commit replaces a pending offset, also at the next coordinator", async () => {
+Deno.test("A redundant commit supersedes a pending offset, even after a failover", async () => {
   for (const isRestarted of [false, true]) {
     const world = new World();
     await world.isWritten(5);
@@ -560,7 +560,7 @@ Deno.test("An unchanged commit replaces a pending offset, also at the next coord
   }
 });
 
-Deno.test("An unchanged commit fails at a coordinator that was replaced", async () => {
+Deno.test("A redundant commit fails on a stale coordinator", async () => {
   const world = new World();
   await world.isWritten(5);
   world.isReplaced = true;

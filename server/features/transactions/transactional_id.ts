@@ -1,17 +1,17 @@
 /**
- * One transactional id: who may use it, and its open or last transaction. It has no clock and writes nothing. The coordinator
- * changes a copy, appends it, and lets it count when that is committed.
+ * The state machine of one transactional id: its producer, and its current or last transaction. It has no clock and
+ * does no I/O. The coordinator changes a copy, appends it, and installs it when the append is committed.
  *
  * ```text
- * empty ─► open ─► committing ─► committed ─┐   From there a producer begins the next transaction,
- *           └────► aborting ───► aborted ───┤   or a new producer makes the id empty.
+ * empty ─► open ─► committing ─► committed ─┐   The producer then begins the next transaction,
+ *           └────► aborting ───► aborted ───┤   or a new producer resets the id to empty.
  * ```
  *
- * With Kafka's old protocol, a producer keeps its epoch. With the new one (KIP-890), each end gives it the next epoch, so
- * a late request can't hit the next transaction.
+ * Before KIP-890 (the "old protocol"), a producer keeps its epoch across transactions. With KIP-890, every EndTxn bumps
+ * the epoch, so a delayed request can't affect the next transaction.
  *
- * {@link SAVED} is the layout of the whole state. What is added to a large open transaction is written as a {@link CHANGE}.
- * The state is written again when the changes are as long as it is, so the log grows in proportion to the requests.
+ * {@link SAVED} is the layout of the complete state. Additions to a large open transaction are written as a
+ * {@link CHANGE}. The state is rewritten when the changes reach its size, so the log grows linearly with the requests.
  *
  * @module
  */
@@ -44,23 +44,23 @@ import {
 } from "../../common/mod.ts";
 import type { OffsetAppend, StoredId } from "../groups/offsets/mod.ts";
 
-/** The last epoch that a producer gets. The one after it is left for the markers that fence it. */
+/** The highest epoch that is issued to a producer. The next one is reserved for the markers that fence it. */
 export const EPOCH_MAX = 32_766;
-/** Partitions of a transaction, and offsets that it commits. */
+/** Maximum number of partitions, and of offsets, in a transaction. */
 export const TRANSACTION_PARTS_MAX = 10_000;
-/** Bytes of an id with its transaction. It is written as one entry. */
+/** Maximum size of an id with its transaction, in bytes. It is written as one record. */
 const SIZE_BYTES_MAX = 4 * 1024 * 1024;
-/** What an id, and each partition or offset, takes in the coordinator's memory without its texts, bytes. */
+/** Coordinator memory per id, and per partition or offset, excluding strings, in bytes. */
 const ID_BYTES = 600;
 const PART_BYTES = 100;
-/** A state up to this length is always written whole, bytes. A change and its tombstone would take about as much. */
-const ONE_SHOT_BYTES_MAX = 512;
-/** What the log adds to a change besides the id's name, bytes. */
+/** A state up to this size is always written in full, in bytes. A change and its tombstone would be about as large. */
+const FULL_STATE_BYTES_MAX = 512;
+/** Log overhead of a change, excluding the id's name, in bytes. */
 const CHANGE_OVERHEAD_BYTES = 100;
-/** Transactions of an id are counted up to this number: see `IdTable`. */
+/** The count of an id's transactions saturates at this value. See `IdTable`. */
 export const USES_MAX = 2;
 
-/** All states. An entry has a state's place in this list. */
+/** All transaction states. Records store a state as its index in this list. */
 export const TRANSACTION_STATES = [
   "empty",
   "open",
@@ -70,91 +70,91 @@ export const TRANSACTION_STATES = [
   "aborted",
 ] as const;
 
-/** `committing` and `aborting`: it is decided, and some partitions may not know that yet. */
+/** In `committing` and `aborting`, the outcome is decided but some partitions may not have the marker yet. */
 export type TransactionState = typeof TRANSACTION_STATES[number];
 
-/** What a producer says in each request. */
+/** The producer id and epoch, which a producer sends in every request. */
 export interface ProducerEpoch {
   readonly producerId: bigint;
   readonly epoch: number;
 }
 
-/** An offset that a group gets if the transaction is committed. */
+/** An offset that is committed for a group if the transaction commits. */
 export interface PendingOffset {
   readonly groupId: string;
   readonly partition: string;
   readonly topicEpoch: number;
-  /** The offset in the coordinator's log at which it became pending. */
+  /** The offset in the offsets topic at which it became pending. */
   readonly storedAt: number;
-  /** Of the entry that commits it (offsets/offset_record.ts). */
+  /** The value of the record that commits it (groups/offsets/offset_record.ts). */
   readonly value: Uint8Array | null;
 }
 
-/** What a change needs to know of the world. */
+/** The external inputs of a state transition. */
 export interface CurrentTime {
   readonly wallMs: number;
-  /** The number of a transaction that begins now. */
+  /** The number to assign to a transaction that begins now. */
   readonly transaction: TransactionNumber;
   readonly newProducerId: () => bigint;
-  /** Whether this cluster may have issued the id. */
+  /** Whether this cluster may have issued the producer id. */
   readonly isOwnProducerId: (producerId: bigint) => boolean;
 }
 
-/** A producer starts, or recovers from an error. */
+/** An InitProducerId request: a producer starts, or recovers from an error. */
 export interface ProducerStart {
   readonly timeoutMs: number;
-  /** Whose share the id is part of. Default: nobody's. */
+  /** The user whose memory share the id is charged to. Default: none. */
   readonly owner?: string;
-  /** What the producer had so far (KIP-360). Default: it is a new one, and fences all others. */
+  /** The producer's current id and epoch (KIP-360). Default: a new producer, which fences all others. */
   readonly known?: ProducerEpoch | null;
-  /** If the last transaction was committed with a result, nothing changes. */
-  readonly isOnce?: boolean;
+  /** If set and the last transaction committed with a result, the call returns that result and changes nothing. */
+  readonly isIdempotent?: boolean;
 }
 
-/** A producer ends its transaction. */
+/** An EndTxn request. */
 export interface Decision {
   readonly isCommit: boolean;
-  /** Whether the producer keeps its epoch. Default: false. */
+  /** Whether the producer predates KIP-890, and so keeps its epoch. Default: false. */
   readonly isOldProtocol?: boolean;
-  /** Kept with a commit, for who asks to do the same again: see {@link ProducerStart.isOnce}. */
+  /** A result to store with the commit, for idempotent retries. See {@link ProducerStart.isIdempotent}. */
   readonly result?: string;
 }
 
 interface Saved {
   owner: string;
-  /** Epoch 0 of producer 0: the id is new. */
+  /** The current producer. Producer id 0 with epoch 0 means that the id is new. */
   producer: ProducerEpoch;
-  /** Who had the id before, if it may not have heard of its successor and may ask for it again. */
+  /** The id and epoch before the last bump, as long as the producer may have missed the response and retry. */
   previous: ProducerEpoch | null;
   timeoutMs: number;
-  /** When it changed last, by the wall clock. */
+  /** Wall-clock time of the last change. */
   usedMs: number;
   state: TransactionState;
   transaction: TransactionNumber;
-  /** When the transaction began, by the wall clock. Its timeout counts from then, also at a new coordinator. */
+  /** Wall-clock time at which the transaction began. The timeout counts from it, even after a coordinator failover. */
   startedMs: number;
-  /** Number of transactions that it has begun, up to {@link USES_MAX}. */
+  /** Number of transactions begun, up to {@link USES_MAX}. */
   uses: number;
-  /** What the markers say, while the transaction ends. */
+  /** The producer id and epoch for the markers, while the transaction is completing. */
   marker: ProducerEpoch | null;
   result: string | null;
-  /** By their names. */
+  /** Keyed by partition name. */
   partitions: Map<string, PartitionWithEpoch>;
-  /** By {@link offsetKey}. */
+  /** Keyed by {@link offsetKey}. */
   offsets: Map<string, PendingOffset>;
 }
 
-/** What requests have added to the open transaction. */
+/** Additions to the open transaction. */
 export interface TransactionChange {
   usedMs: number;
   readonly partitions: PartitionWithEpoch[];
   readonly offsets: PendingOffset[];
 }
 
-/** What the log has of an id. */
+/** The sizes of an id's records in the log. */
 interface Logged {
   readonly stateBytes: number;
-  /** The changes since that state. */
+  /** Number of change records since the last state record. */
   readonly changes: number;
   readonly changeBytes: number;
 }
@@ -166,12 +166,12 @@ function keyed<T>(items: Field<T[]>, keyOf: (item: T) => string): Field<Map<stri
   });
 }
 
-/** Whether the id is one of those that the broker uses by itself, for clients that speak no protocol of transactions. */
+/** Whether the id is reserved for the broker, which uses such ids on behalf of non-Kafka clients. */
 export function isReservedId(transactionalId: string): boolean {
   return transactionalId.startsWith("$");
 }
 
-/** Names the position of a group in a partition. No partition has a space in its name. */
+/** Returns a map key for a group and partition. It is unambiguous because partition names contain no spaces. */
 export function offsetKey(
   { groupId, partition }: Pick<PendingOffset, "groupId" | "partition">,
 ): string {
@@ -186,7 +186,7 @@ const OFFSET = struct<Omit<PendingOffset, "groupId">>({
   storedAt: u64,
   value: orNull(bytes),
 });
-/** Each group's name is written once. */
+/** Pending offsets, grouped so that each group id is written once. */
 const OFFSETS = mapped(list(struct({ groupId: string, offsets: list(OFFSET) })), {
   from: (all: PendingOffset[]) =>
     Array.from(
@@ -213,18 +213,18 @@ const SAVED = struct<Saved>({
   offsets: keyed(OFFSETS, offsetKey),
 });
 
-/** @throws {MalformedError} */
+/** Decodes the value of a change record. @throws {MalformedError} */
 export function decodeTransactionChange(encoded: Uint8Array): TransactionChange {
   return decodeField(CHANGE, encoded);
 }
 
-/** Each call checks first and changes then: one that throws has changed nothing, unless it says so. */
+/** Owns the state of one id. The coordinator calls it. A method that throws has no effect, unless documented. */
 export class TransactionalId {
   readonly name: string;
   readonly #saved: Saved;
   #partsBytes: number;
   #logged: Logged = { stateBytes: 0, changes: 0, changeBytes: 0 };
-  /** What the log lacks: only additions to the open transaction, or anything; `null`: nothing. */
+  /** The unpersisted changes: additions to the open transaction, `"state"` for any other change, or `null` for none. */
   #unwritten: TransactionChange | "state" | null = null;
   #committedOffsets: readonly PendingOffset[] = [];
 
@@ -234,7 +234,7 @@ export class TransactionalId {
     this.#partsBytes = partsBytes;
   }
 
-  /** An id that no producer has used, or that is forgotten. */
+  /** Returns the initial state, for an id that was never used or has expired. */
   static unknown(name: string): TransactionalId {
     return new TransactionalId(name, {
       owner: "",
@@ -253,7 +253,7 @@ export class TransactionalId {
     }, 0);
   }
 
-  /** @throws {MalformedError} */
+  /** Restores an id from its state record and change records. @throws {MalformedError} */
   static decode(name: string, { changes, state }: StoredId): TransactionalId {
     const saved = decodeField(SAVED, state);
     const partsBytes = bytesOf(saved.partitions.values()) + bytesOf(saved.offsets.values());
@@ -266,11 +266,11 @@ export class TransactionalId {
     return id;
   }
 
-  /** Adds the entries that bring the log up to date. Discard this copy if the append fails. */
+  /** Adds the records for the unpersisted changes to `append`. Discard this copy if the append fails. */
   writeTo(append: Pick<OffsetAppend, "saveChange" | "saveId">): void {
     const { changes, stateBytes } = this.#logged;
     if (
-      this.#unwritten !== "state" && this.#unwritten !== null && stateBytes > ONE_SHOT_BYTES_MAX
+      this.#unwritten !== "state" && this.#unwritten !== null && stateBytes > FULL_STATE_BYTES_MAX
     ) {
       const change = encodeField(CHANGE, this.#unwritten);
       const logged = this.#loggedWith(change);
@@ -293,12 +293,12 @@ export class TransactionalId {
     return { stateBytes, changes: changes + 1, changeBytes: changeBytes + entryBytes };
   }
 
-  /** Encodes the whole state. */
+  /** Encodes the complete state. */
   encode(): Uint8Array {
     return encodeField(SAVED, this.#saved);
   }
 
-  /** A copy that counts as unchanged. */
+  /** Returns a copy with no unpersisted changes. */
   copy(): TransactionalId {
     const saved = { ...this.#saved };
     saved.partitions = new Map(saved.partitions);
@@ -308,22 +308,22 @@ export class TransactionalId {
     return copy;
   }
 
-  /** All that is kept of it. */
+  /** The persistent state. */
   get saved(): Readonly<Saved> {
     return this.#saved;
   }
 
-  /** Whether it must be written. */
+  /** Whether there are unpersisted changes. */
   get isChanged(): boolean {
     return this.#unwritten !== null;
   }
 
-  /** The offsets of a transaction that this copy has committed. ⛔ They belong into the same append. */
+  /** The offsets of a transaction that this copy has committed. ⛔ They must be in the same append as the state. */
   get committedOffsets(): readonly PendingOffset[] {
     return this.#committedOffsets;
   }
 
-  /** The offsets that a group may yet get: those of the open transaction, and {@link committedOffsets}. */
+  /** The offsets that may still take effect: those of the open transaction, and {@link committedOffsets}. */
   get pendingOffsets(): readonly PendingOffset[] {
     return [...this.#saved.offsets.values(), ...this.#committedOffsets];
   }
@@ -332,17 +332,17 @@ export class TransactionalId {
     return this.#saved.marker !== null;
   }
 
-  /** No transaction is open or ending. */
+  /** Whether no transaction is open or completing. */
   get isIdle(): boolean {
     return this.#saved.state !== "open" && !this.isEnding;
   }
 
-  /** The share that it is part of. Reserved ids have one of their own, so neither kind pushes the other out. */
+  /** The fair share that the id is charged to. Reserved ids have a separate one, so neither kind evicts the other. */
   get share(): string {
     return isReservedId(this.name) ? `$${this.#saved.owner}` : this.#saved.owner;
   }
 
-  /** What it takes of its owner's share. */
+  /** The memory that the id uses in its owner's share. */
   get sizeBytes(): number {
     return ID_BYTES + this.name.length + (this.#saved.result?.length ?? 0) + this.#partsBytes;
   }
@@ -352,46 +352,46 @@ export class TransactionalId {
   }
 
   /**
-   * Gives a producer the next epoch, which fences all before it. `result`: see {@link ProducerStart.isOnce}.
+   * Bumps the epoch, which fences all earlier producers. For `result`, see {@link ProducerStart.isIdempotent}.
    *
-   * @throws {TransactionEndingError} until the last transaction has ended. One that was open is aborted by this call.
+   * @throws {TransactionEndingError} until the previous transaction has completed. This call aborts an open one.
    * @throws {ProducerFencedError}
    */
   start(
-    { isOnce = false, known = null, owner = "", timeoutMs }: ProducerStart,
-    moment: CurrentTime,
+    { isIdempotent = false, known = null, owner = "", timeoutMs }: ProducerStart,
+    now: CurrentTime,
   ): ProducerEpoch & { result: string | null } {
     const saved = this.#saved;
-    if (isOnce && saved.result !== null) return { ...saved.producer, result: saved.result };
-    const isRepeated = isSame(known, saved.previous);
-    if (known !== null && !this.#isUnknown && !isRepeated && !isSame(known, saved.producer)) {
+    if (isIdempotent && saved.result !== null) return { ...saved.producer, result: saved.result };
+    const isRetry = isSame(known, saved.previous);
+    if (known !== null && !this.#isUnknown && !isRetry && !isSame(known, saved.producer)) {
       throw this.#fenced(known);
     }
-    // ⛔ M9. A producer whose id has expired may recover (KIP-360). One from before a restore may not: it has read too far.
-    if (known !== null && this.#isUnknown && !moment.isOwnProducerId(known.producerId)) {
+    // ⛔ M9: a producer with an expired id may recover (KIP-360). One from before a restore may not: it has read ahead.
+    if (known !== null && this.#isUnknown && !now.isOwnProducerId(known.producerId)) {
       throw new ProducerFencedError(
-        `the producer ${known.producerId} of ${this.name} is from before a restore, or from another cluster: ` +
+        `producer ${known.producerId} of ${this.name} predates a restore, or is from another cluster: ` +
           "restart the application",
       );
     }
     if (saved.state === "open") {
-      this.#decide(false, this.#raiseEpoch(moment), moment);
+      this.#decide(false, this.#bumpEpoch(now), now);
       saved.previous = known;
     }
     this.#mustHaveEnded();
-    if (this.#isUnknown) saved.producer = { producerId: moment.newProducerId(), epoch: 0 };
-    else if (!isRepeated) this.#raiseEpoch(moment);
+    if (this.#isUnknown) saved.producer = { producerId: now.newProducerId(), epoch: 0 };
+    else if (!isRetry) this.#bumpEpoch(now);
     saved.previous = known;
     saved.owner = owner;
     saved.timeoutMs = timeoutMs;
     saved.state = "empty";
     saved.result = null;
-    this.#touch(moment);
+    this.#touch(now);
     return { ...saved.producer, result: null };
   }
 
   /**
-   * Adds partitions and offsets to the open transaction, and returns its number. If none is open, one begins.
+   * Adds partitions and offsets to the open transaction, and returns its number. Begins a transaction if none is open.
    *
    * @throws {UnknownProducerError | ProducerFencedError | TransactionEndingError | ShareFullError}
    */
@@ -401,24 +401,24 @@ export class TransactionalId {
       partitions?: readonly PartitionWithEpoch[];
       offsets?: readonly PendingOffset[];
     },
-    moment: CurrentTime,
+    now: CurrentTime,
   ): TransactionNumber {
     const saved = this.#saved;
     this.mustBeProducer(producer);
     this.#mustHaveEnded();
-    // ⛔ A late join for a deleted topic must not replace the partition of the next one: that would never hear of the end.
+    // ⛔ A delayed request for a deleted topic must not replace the re-created partition, which would miss its marker.
     const added = partitions.filter((each) => this.#topicEpochOf(each) < each.topicEpoch);
     this.#mustHaveCapacity(added, offsets);
     if (saved.state !== "open") {
       saved.state = "open";
-      saved.transaction = moment.transaction;
-      saved.startedMs = moment.wallMs;
-      // The producer has heard of its epoch.
+      saved.transaction = now.transaction;
+      saved.startedMs = now.wallMs;
+      // The producer has evidently received its current epoch.
       saved.previous = saved.result = null;
       saved.uses = Math.min(saved.uses + 1, USES_MAX);
-      this.#touch(moment);
+      this.#touch(now);
     } else if (added.length === 0 && offsets.length === 0) return saved.transaction;
-    const change = { usedMs: moment.wallMs, partitions: added, offsets: [...offsets] };
+    const change = { usedMs: now.wallMs, partitions: added, offsets: [...offsets] };
     this.#apply(change);
     const earlier = this.#unwritten;
     if (earlier === null) this.#unwritten = change;
@@ -438,8 +438,8 @@ export class TransactionalId {
   }
 
   /**
-   * For the old protocol, whose producers say first what they will write to. Returns the number of the open transaction.
-   * ⛔ It never waits for the last one to end: what comes then is late, and must not become part of the next one.
+   * Verifies that the transaction is open and includes the partition, for the old protocol. Returns its number.
+   * ⛔ It never waits for a completing transaction. Such a request is delayed, and must not join the next transaction.
    *
    * @throws {UnknownProducerError | ProducerFencedError | InvalidTransactionStateError}
    */
@@ -453,48 +453,48 @@ export class TransactionalId {
   }
 
   /**
-   * Decides the open transaction. Returns what the producer is from here on. A repetition gets the same answer.
+   * Commits or aborts the open transaction, and returns the producer's new id and epoch. A retry gets the same result.
    *
    * @throws {UnknownProducerError | ProducerFencedError | InvalidTransactionStateError | TransactionEndingError}
    */
   end(
     producer: ProducerEpoch,
     { isCommit, isOldProtocol = false, result }: Decision,
-    moment: CurrentTime,
+    now: CurrentTime,
   ): ProducerEpoch {
     const saved = this.#saved;
     const { state } = saved;
     const wasCommit = state === "committing" || state === "committed";
     const isDecided = state !== "empty" && state !== "open";
-    // ⛔ With the new protocol, the present epoch is never a repetition: it is that of the next transaction.
+    // ⛔ With KIP-890, a request with the current epoch is never a retry. It refers to the next transaction.
     if (isDecided && isSame(producer, isOldProtocol ? saved.producer : saved.previous)) {
       if (isCommit === wasCommit) return saved.producer;
-      // The coordinator has aborted it: programs take this error for a reason to start again.
+      // The coordinator has aborted the transaction. Applications restart the producer on this error.
       if (isCommit && !isOldProtocol) throw this.#fenced(producer);
-      throw this.#invalid(`has ${wasCommit ? "committed" : "aborted"} its transaction already`);
+      throw this.#invalid(`has already ${wasCommit ? "committed" : "aborted"} its transaction`);
     }
     this.mustBeProducer(producer);
     this.#mustHaveEnded();
-    // A producer of the new protocol can't know whether its batch has arrived, so it may abort nothing.
+    // A KIP-890 producer can't tell whether its batch arrived, so it may abort when no transaction is open.
     if (state !== "open" && (isCommit || isOldProtocol)) {
       throw this.#invalid("has no open transaction");
     }
-    this.#decide(isCommit, isOldProtocol ? saved.producer : this.#raiseEpoch(moment), moment);
+    this.#decide(isCommit, isOldProtocol ? saved.producer : this.#bumpEpoch(now), now);
     if (isCommit) saved.result = result ?? null;
     return saved.producer;
   }
 
   /**
-   * Aborts the open transaction without its producer, and refuses what that sends from here on. Returns false if none is
-   * open. Unless another producer has started meanwhile, it can get the next epoch.
+   * Aborts the open transaction on the coordinator's initiative, and fences its producer. Returns false if none is
+   * open. The producer can recover with the next epoch, unless another producer has started in the meantime.
    */
-  abort(moment: CurrentTime): boolean {
+  abort(now: CurrentTime): boolean {
     if (this.#saved.state !== "open") return false;
-    this.#decide(false, this.#raiseEpoch(moment), moment);
+    this.#decide(false, this.#bumpEpoch(now), now);
     return true;
   }
 
-  /** What the partitions of a decided transaction are to be told. */
+  /** Returns the markers that are still to be sent for a decided transaction. */
   ends(): TransactionEnd[] {
     const { marker, partitions, state, transaction } = this.#saved;
     if (marker === null) return [];
@@ -508,7 +508,7 @@ export class TransactionalId {
     }));
   }
 
-  /** The end is committed in this partition. ⛔ The next transaction begins only when that is so in all of them. */
+  /** Records that a partition has committed its marker. ⛔ The next transaction can begin only after all have. */
   onEnded(partition: string): void {
     const { partitions } = this.#saved;
     this.#partsBytes -= bytesOf([partitions.get(partition)!]);
@@ -517,39 +517,39 @@ export class TransactionalId {
   }
 
   /**
-   * For a restore, which has ended all transactions in their partitions. ⛔ The id gets another producer (M9). Otherwise the
-   * next one gets an epoch that the lost cluster has given already, and an old process writes into its transaction.
+   * Resets the id after a restore, which has ended all transactions in their partitions. ⛔ M9: it gets a new producer
+   * id. Otherwise an epoch from the lost cluster could be reissued, and a zombie could write into the new transaction.
    */
-  restore(moment: Pick<CurrentTime, "newProducerId" | "wallMs">): void {
+  restore(now: Pick<CurrentTime, "newProducerId" | "wallMs">): void {
     const saved = this.#saved;
     saved.offsets.clear();
     saved.partitions.clear();
     this.#partsBytes = 0;
     if (!this.isIdle) this.#maybeFinish();
-    saved.producer = { producerId: moment.newProducerId(), epoch: 0 };
+    saved.producer = { producerId: now.newProducerId(), epoch: 0 };
     saved.previous = null;
-    this.#touch(moment);
+    this.#touch(now);
   }
 
-  /** Its entry is committed, and so are its {@link committedOffsets}. */
+  /** Called when the id's record and its {@link committedOffsets} are committed. */
   onWritten(): void {
     this.#unwritten = null;
     this.#committedOffsets = [];
   }
 
-  /** Has it written as it is. */
+  /** Marks the current state as needing a write. */
   save(): void {
     if (!this.#isUnknown) this.#unwritten = "state";
   }
 
-  /** @throws {UnknownProducerError | ProducerFencedError} unless this is the producer that has the id now. */
+  /** @throws {UnknownProducerError | ProducerFencedError} unless this is the id's current producer and epoch. */
   mustBeProducer(producer: ProducerEpoch): void {
     const { previous, producer: { epoch, producerId } } = this.#saved;
     const isKnown = producer.producerId === producerId || isSame(producer, previous);
     if (this.#isUnknown || !isKnown) {
       throw new UnknownProducerError(
-        `the transactional id ${this.name} is forgotten, or has another producer than ` +
-          `${producer.producerId}: start the producer again`,
+        `transactional id ${this.name} has expired, or is not assigned to producer ` +
+          `${producer.producerId}: restart the producer`,
       );
     }
     if (producer.producerId !== producerId || producer.epoch !== epoch) {
@@ -557,8 +557,8 @@ export class TransactionalId {
     }
   }
 
-  /** Returns what markers say that fence the producer so far. When its epochs run out, the id gets another one. */
-  #raiseEpoch({ newProducerId }: CurrentTime): ProducerEpoch {
+  /** Bumps the epoch, and returns the id and epoch for fencing markers. Assigns a new producer id on epoch overflow. */
+  #bumpEpoch({ newProducerId }: CurrentTime): ProducerEpoch {
     const saved = this.#saved;
     const raised = { producerId: saved.producer.producerId, epoch: saved.producer.epoch + 1 };
     saved.previous = saved.producer;
@@ -566,7 +566,7 @@ export class TransactionalId {
     return raised;
   }
 
-  #decide(isCommit: boolean, marker: ProducerEpoch, moment: CurrentTime): void {
+  #decide(isCommit: boolean, marker: ProducerEpoch, now: CurrentTime): void {
     const saved = this.#saved;
     if (isCommit) this.#committedOffsets = [...this.#committedOffsets, ...saved.offsets.values()];
     this.#partsBytes -= bytesOf(saved.offsets.values());
@@ -575,7 +575,7 @@ export class TransactionalId {
     saved.marker = marker;
     saved.result = null;
     this.#maybeFinish();
-    this.#touch(moment);
+    this.#touch(now);
   }
 
   #maybeFinish(): void {
@@ -590,7 +590,7 @@ export class TransactionalId {
     this.#unwritten = "state";
   }
 
-  /** Of the transaction's partition with this name; −1: it has none. */
+  /** Returns the topic epoch with which the partition was added to the transaction, or -1. */
   #topicEpochOf({ partition }: PartitionWithEpoch): number {
     return this.#saved.partitions.get(partition)?.topicEpoch ?? -1;
   }
@@ -614,8 +614,8 @@ export class TransactionalId {
     const sizeBytes = this.sizeBytes + bytesOf(partitions) + bytesOf(offsets);
     if (count <= TRANSACTION_PARTS_MAX && sizeBytes <= SIZE_BYTES_MAX) return;
     throw new ShareFullError(
-      `the transaction of ${this.name} would have ${count} partitions or offsets, which take ${sizeBytes} bytes. ` +
-        `At most ${TRANSACTION_PARTS_MAX} and ${SIZE_BYTES_MAX} are allowed: commit more often`,
+      `the transaction of ${this.name} would have ${count} partitions or offsets and ${sizeBytes} bytes, ` +
+        `but the limits are ${TRANSACTION_PARTS_MAX} and ${SIZE_BYTES_MAX} bytes: commit more often`,
     );
   }
 
@@ -623,14 +623,14 @@ export class TransactionalId {
     if (!this.isEnding) return;
     const [first] = this.#saved.partitions.keys();
     throw new TransactionEndingError(
-      `the last transaction of ${this.name} has not ended in ${first} yet: try again`,
+      `the previous transaction of ${this.name} is still completing in ${first}: retry`,
     );
   }
 
   #fenced({ epoch }: ProducerEpoch): ProducerFencedError {
     return new ProducerFencedError(
-      `${this.name} has the epoch ${this.#saved.producer.epoch} now, not ${epoch}: another producer has ` +
-        `started with this transactional id, or its transaction took too long and was aborted`,
+      `transactional id ${this.name} has epoch ${this.#saved.producer.epoch}, not ${epoch}: ` +
+        `a newer producer has fenced this one, or the transaction timed out and was aborted`,
     );
   }
 
@@ -645,7 +645,7 @@ function bytesOf(parts: Iterable<Part>): number {
   let sum = 0;
   for (const part of parts) {
     const offsetBytes = "value" in part ? part.groupId.length + (part.value?.length ?? 0) : 0;
-    // An offset is kept once more, in the table's copy of the id.
+    // An offset is stored twice, because the offset table also has a copy of the id.
     sum += PART_BYTES + part.partition.length + 2 * offsetBytes;
   }
   return sum;

@@ -21,7 +21,7 @@ const ABORT = { isCommit: false };
 const OLD_COMMIT = { isCommit: true, isOldProtocol: true };
 const OLD_ABORT = { isCommit: false, isOldProtocol: true };
 
-/** An id with a producer. Producer ids count from 1, and each call has a moment of its own. */
+/** An id with a producer. Producer ids start at 1, and each call gets a distinct time. */
 class Started {
   readonly id = TransactionalId.unknown("id");
   #producers = 0n;
@@ -54,14 +54,14 @@ class Started {
 
 const epoch = (epoch: number, producerId = 1n) => ({ producerId, epoch });
 
-Deno.test("TransactionalId.start() aborts what is open, and fences its producer", () => {
+Deno.test("TransactionalId.start() aborts the open transaction, and fences its producer", () => {
   const it = new Started();
   const transaction = it.write(it.first);
   assert.throws(() => it.start(), TransactionEndingError);
   assert.deepEqual(it.id.ends(), [
     { ...A, producerId: 1n, producerEpoch: 1, transaction, isCommit: false },
   ]);
-  // Not even between the two steps does the old producer get an epoch.
+  // The old producer can't get an epoch, even between the two steps.
   assert.throws(() => it.id.end(it.first, ABORT, it.now), ProducerFencedError);
   assert.throws(() => it.start(it.first), ProducerFencedError);
   it.endEverywhere();
@@ -70,19 +70,19 @@ Deno.test("TransactionalId.start() aborts what is open, and fences its producer"
   assert.throws(() => it.write(epoch(2, 9n)), UnknownProducerError);
 });
 
-Deno.test("TransactionalId.start() gives a producer that recovers one epoch, however often it asks", () => {
+Deno.test("TransactionalId.start() bumps a recovering producer's epoch once, despite retries", () => {
   const it = new Started();
   it.write(it.first);
   assert.throws(() => it.start(it.first), TransactionEndingError);
   it.endEverywhere();
   assert.deepEqual([it.start(it.first), it.start(it.first)], [epoch(1), epoch(1)]);
-  // A late copy of the request leaves the next transaction alone.
+  // A delayed duplicate of the request doesn't affect the next transaction.
   it.write(epoch(1));
   assert.throws(() => it.start(it.first), ProducerFencedError);
   assert.equal(it.id.saved.state, "open");
 });
 
-Deno.test("TransactionalId begins a transaction only when the last one has ended everywhere", () => {
+Deno.test("TransactionalId begins a transaction only after all markers of the previous one are committed", () => {
   const it = new Started();
   const first = it.write(it.first, [A, B]);
   const next = it.id.end(it.first, COMMIT, it.now);
@@ -92,14 +92,14 @@ Deno.test("TransactionalId begins a transaction only when the last one has ended
   assert.ok(it.write(next) > first);
 });
 
-Deno.test("TransactionalId.add() keeps the partition of the newest topic of a name", () => {
+Deno.test("TransactionalId.add() retains the partition with the newest topic epoch", () => {
   const it = new Started();
   for (const topicEpoch of [1, 7, 1]) it.write(it.first, [{ ...A, topicEpoch }]);
   it.id.end(it.first, COMMIT, it.now);
   assert.deepEqual(it.id.ends().map(({ topicEpoch }) => topicEpoch), [7]);
 });
 
-Deno.test("TransactionalId.end() of the new protocol tells a repetition from the next transaction", () => {
+Deno.test("TransactionalId.end() distinguishes a retry from the next transaction with KIP-890", () => {
   const it = new Started();
   it.write(it.first);
   assert.deepEqual(it.id.end(it.first, COMMIT, it.now), epoch(1));
@@ -113,7 +113,7 @@ Deno.test("TransactionalId.end() of the new protocol tells a repetition from the
   assert.equal(it.id.saved.state, "open");
 });
 
-Deno.test("TransactionalId with the old protocol keeps the epoch, and takes only what was added", () => {
+Deno.test("TransactionalId keeps the epoch with the old protocol, and accepts only added partitions", () => {
   const it = new Started();
   assert.throws(() => it.id.end(it.first, OLD_ABORT, it.now), InvalidTransactionStateError);
   const transaction = it.write(it.first);
@@ -128,7 +128,7 @@ Deno.test("TransactionalId with the old protocol keeps the epoch, and takes only
   assert.throws(() => it.id.end(it.first, OLD_ABORT, it.now), InvalidTransactionStateError);
 });
 
-Deno.test("TransactionalId.abort() lets the slow producer go on, but not commit", () => {
+Deno.test("TransactionalId.abort() lets the timed-out producer recover, but not commit", () => {
   const it = new Started();
   assert.equal(it.id.abort(it.now), false);
   it.write(it.first);
@@ -141,7 +141,7 @@ Deno.test("TransactionalId.abort() lets the slow producer go on, but not commit"
   assert.deepEqual(it.id.end(it.first, ABORT, it.now), epoch(1));
 });
 
-Deno.test("TransactionalId gets another producer id when the epochs run out", () => {
+Deno.test("TransactionalId assigns a new producer id on epoch overflow", () => {
   const it = new Started();
   let last = it.first;
   while (last.epoch < EPOCH_MAX) last = it.id.end(last, ABORT, it.now);
@@ -153,7 +153,7 @@ Deno.test("TransactionalId gets another producer id when the epochs run out", ()
   assert.throws(() => it.write(last), ProducerFencedError);
 });
 
-Deno.test("TransactionalId fences a producer of the old protocol in the last epoch, by a start or a timeout", () => {
+Deno.test("TransactionalId fences an old-protocol producer at the maximum epoch, on a restart or a timeout", () => {
   for (const isTimeout of [false, true]) {
     const it = new Started();
     let last = it.first;
@@ -171,16 +171,16 @@ Deno.test("TransactionalId fences a producer of the old protocol in the last epo
   }
 });
 
-Deno.test("TransactionalId.start() answers the same again when the epochs have run out", () => {
+Deno.test("TransactionalId.start() is idempotent on epoch overflow", () => {
   const it = new Started();
   let last = it.first;
   while (last.epoch < EPOCH_MAX) last = it.start(last);
   assert.deepEqual([it.start(last), it.start(last)], [epoch(0, 2n), epoch(0, 2n)]);
 });
 
-Deno.test("TransactionalId keeps the result of a commit, and not that of an abort", () => {
+Deno.test("TransactionalId stores the result of a commit, but not of an abort", () => {
   const it = new Started();
-  const once = () => it.id.start({ timeoutMs: 1000, isOnce: true }, it.now);
+  const once = () => it.id.start({ timeoutMs: 1000, isIdempotent: true }, it.now);
   it.write(it.first, []);
   it.id.end(it.first, { ...ABORT, result: "no" }, it.now);
   const second = once();
@@ -190,7 +190,7 @@ Deno.test("TransactionalId keeps the result of a commit, and not that of an abor
   assert.deepEqual([once().result, once().result], ["yes", "yes"]);
 });
 
-Deno.test("TransactionalId refuses a transaction that is too large, and stays as it was", () => {
+Deno.test("TransactionalId rejects an oversized transaction without changing its state", () => {
   const it = new Started();
   const many = Array.from(
     { length: TRANSACTION_PARTS_MAX },
@@ -210,7 +210,7 @@ Deno.test("TransactionalId refuses a transaction that is too large, and stays as
   assert.deepEqual(it.id.encode(), before);
 });
 
-Deno.test("TransactionalId.decode() gives what was encoded, and a copy changes alone", () => {
+Deno.test("TransactionalId.decode() restores the encoded state, and a copy is independent", () => {
   const it = new Started();
   const offsets = [{
     groupId: "g",

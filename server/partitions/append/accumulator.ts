@@ -1,8 +1,8 @@
 /**
- * Collects the batches that arrive for a partition in one event loop turn into one append, whoever has sent them.
+ * Combines the batches that arrive for a partition in one event loop turn into one append, across connections.
  *
- * With one request in flight on each of many connections, each append would otherwise have one message, and each layer below
- * would pay for it. There is no linger time: a microtask drains the accumulator when the turn's sockets are read.
+ * With many connections and one request in flight on each, every append would otherwise carry a single message and pay
+ * the per-append cost of each layer. There is no linger time. A microtask drains the accumulator after the socket reads.
  *
  * @module
  */
@@ -14,30 +14,30 @@ import { BufferPool } from "./buffer_pool.ts";
 import { Completions } from "./completions.ts";
 import { type AppendContext, PendingAppend, type TransactionalProducer } from "./pending_append.ts";
 
-/** A longer append is not merged into another one: the copy would cost more than it saves. */
+/** Maximum size of an append that is merged into another. Above it, the copy costs more than it saves. */
 const MERGED_BYTES_MAX = 16 * 1024;
-/** A batch that would make an append longer begins the next one. */
+/** Target size of an append. A batch that would exceed it starts a new append. */
 export const APPEND_TARGET_BYTES: number = 512 * 1024;
-/** A segment takes its last append whole. This bounds how far it exceeds `segment.bytes`. */
+/** An append is never split across segments, so its size limits how far a segment can exceed `segment.bytes`. */
 const APPENDS_PER_SEGMENT_MIN = 16;
 
-/** Owns a node's appends until the end of the turn. `PartitionQueue` and `PutProducer` call it. */
+/** Owns a node's appends until the end of the event loop turn. Called by `PartitionQueue` and `PutProducer`. */
 export class Accumulator {
   readonly #context: AppendContext;
   /** The appends that the next drain sends. */
   #ready: PendingAppend[] = listOf();
-  /** By partition: the last of those appends, which other connections may join. */
+  /** The last ready append of each partition, for non-idempotent producers. Other connections can add to it. */
   readonly #plain: ShortLivedMap<string, PendingAppend> = new ShortLivedMap();
-  /** The same for idempotent producers. Their batches may have to wait until the producer table is loaded. */
+  /** Like `#plain`, for idempotent producers. Kept separate because they may have to wait for the producer table. */
   readonly #sequenced: ShortLivedMap<string, PendingAppend> = new ShortLivedMap();
 
-  /** @param earlyBytes Only longer appends are sent early. Shorter ones gain more from being merged. */
+  /** @param earlyBytes Only larger appends are sent early. Smaller ones benefit more from merging. */
   constructor(routes: Routes, earlyBytes: number = MERGED_BYTES_MAX) {
     const buffers = new BufferPool(routes.memory);
     this.#context = { routes, buffers, completions: new Completions(), earlyBytes };
   }
 
-  /** Returns this turn's append for the partition, with room for `lengthBytes`. Add a batch before anything is awaited. */
+  /** Returns the partition's current append, with capacity for `lengthBytes`. Add the batch before any `await`. */
   join(partition: string, lengthBytes: number, isSequenced: boolean): PendingAppend {
     const open = this.#joinable(isSequenced).get(partition);
     if (open?.accepts(lengthBytes, null)) return open;
@@ -54,9 +54,9 @@ export class Accumulator {
     return new PendingAppend(this.#context, { partition, producer, bytesMax });
   }
 
-  /** Sends an append in this turn. Returns it, or the append that it was merged into. */
+  /** Schedules an append for this turn. Returns it, or the append that it was merged into. */
   submit(append: PendingAppend): PendingAppend {
-    // A transactional append goes alone, so that nobody else waits for its coordinator.
+    // A transactional append is never merged, so that other producers don't wait for its coordinator.
     if (append.producer !== null) return this.#schedule(append);
     const { isSequenced, lengthBytes, partition } = append;
     const open = this.#joinable(isSequenced).get(partition);
@@ -83,7 +83,7 @@ export class Accumulator {
     this.#plain.clear();
     this.#sequenced.clear();
     for (const append of appends) {
-      // An error in one partition must not stop the others.
+      // An error in one partition must not affect the others.
       try {
         append.send();
       } catch (error) {

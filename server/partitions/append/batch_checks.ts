@@ -1,6 +1,6 @@
 /**
- * Checks Kafka's record batches by the settings of their topic. Messages whose time can't be right, such as one in
- * microseconds, are refused: after a message from the future, a search for any later time would find that one.
+ * Validates record batches against their topic's settings. Implausible timestamps, such as microseconds, are rejected,
+ * because one message with a future timestamp would match every later lookup by time.
  *
  * @module
  */
@@ -19,26 +19,26 @@ import {
 } from "../../records/mod.ts";
 import { hasAppendTime, isCompacted, TOPIC_SETTINGS, type TopicInfo } from "../../metadata/mod.ts";
 
-/** Longer batches are refused where their keys must be checked, if the node has used up its share for that, bytes. */
+/** Maximum decompressed size for key validation while the decompression budget is exhausted, in bytes. */
 const BUSY_BYTES_MAX = 1024 * 1024;
 
-/** The node is too busy to decompress the batch now. Its code makes clients retry. */
+/** The node is too busy to decompress the batch. The error code is retriable. */
 export class CheckPostponedError extends RecordBatchError {}
 
-/** Validates the batches of one connection. `ConnectionAppends` calls it. */
+/** Validates the batches of one connection. Called by `ConnectionAppends`. */
 export class BatchChecks {
   readonly #clock: Pick<Clock, "wallMs">;
-  readonly #unpacking: DecompressionBudget;
-  /** The last time that was asked for. It isn't later now, so most batches need no look at the clock. */
+  readonly #decompression: DecompressionBudget;
+  /** The last wall-clock reading. It is a lower bound of the current time, so most batches need no clock read. */
   #sinceMs = 0;
 
-  constructor(parts: { clock: Pick<Clock, "wallMs">; unpacking: DecompressionBudget }) {
+  constructor(parts: { clock: Pick<Clock, "wallMs">; decompression: DecompressionBudget }) {
     this.#clock = parts.clock;
-    this.#unpacking = parts.unpacking;
+    this.#decompression = parts.decompression;
   }
 
   /**
-   * Checks what the topic's settings say about a batch.
+   * Validates a batch against the topic's settings.
    *
    * @throws {RecordBatchError | TooLargeError}
    */
@@ -46,24 +46,25 @@ export class BatchChecks {
     const { settings } = topic;
     const batchBytesMax = explicitValueOf(TOPIC_SETTINGS.maxMessageBytes, settings);
     if (batchBytesMax !== null && batch.length > batchBytesMax) {
-      const text = `the topic takes batches of ${batchBytesMax} bytes, not ${batch.length}`;
+      const text =
+        `record batch of ${batch.length} bytes exceeds the topic's max.message.bytes of ${batchBytesMax}`;
       throw new TooLargeError(text);
     }
     if (isCompacted(topic)) this.#mustHaveKeys(batch);
     if (!hasAppendTime(settings)) this.#mustHaveValidTimestamp(batch, settings);
-    mustBeReadable(batch, this.#unpacking);
+    mustBeReadable(batch, this.#decompression);
   }
 
-  /** ⛔ A request may have thousands of batches with a kilobyte that unpack to megabytes. Clients send them again. */
+  /** ⛔ Uses a budget, because a request can hold thousands of 1 KB batches that each decompress to megabytes. */
   #mustHaveKeys(batch: Uint8Array): void {
-    const unpacking = this.#unpacking;
-    const startMs = unpacking.nowMs();
-    const isBusy = unpacking.isSpent;
+    const decompression = this.#decompression;
+    const startMs = decompression.nowMs();
+    const isBusy = decompression.isSpent;
     try {
       const bytes = mustHaveKeys(batch, isBusy ? BUSY_BYTES_MAX : undefined);
-      unpacking.spend(bytes, recordCountOf(batch));
+      decompression.spend(bytes, recordCountOf(batch));
     } catch (error) {
-      unpacking.spendSince(startMs);
+      decompression.spendSince(startMs);
       const mayBeRight = error instanceof RecordBatchError && error.code === "CORRUPT_MESSAGE";
       throw isBusy && mayBeRight ? new CheckPostponedError(error.code, error.message) : error;
     }
@@ -90,7 +91,7 @@ function invalidTimestampError(
   { limit, ms, nowMs }: { nowMs: number; limit: "after" | "before"; ms: number },
 ): RecordBatchError {
   const text =
-    `A message's time is ${timeMs}, and may be at most ${ms} ms ${limit} now, which is ` +
-    `${nowMs}: send milliseconds since 1970, or change message.timestamp.${limit}.max.ms of the topic.`;
+    `timestamp ${timeMs} is more than ${ms} ms ${limit} the current time ${nowMs}: ` +
+    `use Unix time in milliseconds, or raise the topic's message.timestamp.${limit}.max.ms`;
   return new RecordBatchError("INVALID_TIMESTAMP", text);
 }

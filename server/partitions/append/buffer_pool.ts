@@ -1,5 +1,5 @@
 /**
- * Reusable buffers for appends. Allocating one costs more than copying the batches into it.
+ * A pool of append buffers. Allocating a buffer costs more than copying the batches into it.
  *
  * @module
  */
@@ -7,10 +7,10 @@
 import { RecordBatchBuilder } from "../../../storage/mod.ts";
 import type { MemoryBudget } from "../../common/mod.ts";
 
-/** A larger buffer is not reused. */
+/** Maximum capacity of a pooled buffer. */
 const CAPACITY_BYTES_MAX = 2 * 1024 * 1024;
 
-/** Owns a node's idle append buffers, within their share of the memory budget. `PendingAppend` calls it. */
+/** Owns a node's idle append buffers, up to their memory share. Called by `PendingAppend`. */
 export class BufferPool {
   readonly #idle: RecordBatchBuilder[] = [];
   readonly #idleBytesMax: number;
@@ -29,7 +29,7 @@ export class BufferPool {
     return idle;
   }
 
-  /** ⛔ Call it once for a buffer, when nobody uses its bytes any more. */
+  /** ⛔ Release each buffer exactly once, when its bytes are no longer referenced. */
   release(buffer: RecordBatchBuilder): void {
     const { capacityBytes } = buffer;
     const isKept = capacityBytes <= CAPACITY_BYTES_MAX &&

@@ -1,6 +1,6 @@
 /**
- * Defers the completion of appends. ⛔ A segment's writer reports an outcome in the middle of its work, and must not be
- * re-entered. One commit may decide thousands of appends, so they share one microtask.
+ * Defers the completion of appends. ⛔ The segment writer reports outcomes in the middle of an operation and is not
+ * reentrant. One commit may complete thousands of appends, so they share one microtask.
  *
  * @module
  */
@@ -12,11 +12,11 @@ interface Decided {
   complete(): void;
 }
 
-/** Owns a node's decided appends until the next microtask. `PendingAppend` calls it. */
+/** Holds a node's finished appends until the next microtask. Called by `PendingAppend`. */
 export class Completions {
   #decided: Decided[] = listOf();
 
-  /** Appends complete in the order of these calls. */
+  /** Schedules the append's completion. Appends complete in call order. */
   defer(append: Decided): void {
     if (this.#decided.push(append) === 1) queueMicrotask(this.#completeAll);
   }
@@ -28,7 +28,7 @@ export class Completions {
       try {
         append.complete();
       } catch (bug) {
-        // It is reported as an unhandled rejection, and the other appends still complete.
+        // Report it as an unhandled rejection, and continue with the other appends.
         void Promise.reject(bug);
       }
     }

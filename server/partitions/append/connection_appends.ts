@@ -1,5 +1,5 @@
 /**
- * The entry of the append path: validates the record batches of one connection, and queues them by partition.
+ * The entry point of the append path. It validates a connection's record batches and queues them by partition.
  *
  * @module
  */
@@ -14,7 +14,7 @@ import { BatchChecks, CheckPostponedError } from "./batch_checks.ts";
 import { PartitionQueue, type QueueContext } from "./partition_queue.ts";
 import type { BatchWaiter, TransactionalProducer } from "./pending_append.ts";
 
-/** Owns the partition queues of one connection. Sessions get it from `Broker.openAppends`. */
+/** Owns the partition queues of one connection. Sessions create it with `Broker.openAppends()`. */
 export class ConnectionAppends {
   readonly #routes: Routes;
   readonly #checks: BatchChecks;
@@ -23,26 +23,26 @@ export class ConnectionAppends {
   constructor(parts: { routes: Routes; accumulator: Accumulator; clock: Clock }) {
     const { accumulator, clock, routes } = parts;
     this.#routes = routes;
-    this.#checks = new BatchChecks({ clock, unpacking: routes.unpacking });
+    this.#checks = new BatchChecks({ clock, decompression: routes.decompression });
     this.#context = { accumulator, clock, queues: new ShortLivedMap() };
   }
 
-  /** Like {@link begin}. Resolves when the batch is committed. */
+  /** Promise version of {@link begin}. Resolves with the base offset when the batch is committed. */
   append(partition: string, batch: Uint8Array, write?: TransactionalWrite): Promise<number> {
     return new Promise((resolve, reject) =>
       this.begin(partition, batch, { resolve, reject }, write)
     );
   }
 
-  /** The partition's log start offset, as far as this node knows. */
+  /** Returns the partition's log start offset according to local metadata. */
   startOffset(partition: string): number {
     const known = this.#routes.partitionNow(partition);
     return known === undefined ? 0 : logStartOffsetOf(known);
   }
 
   /**
-   * Appends one batch, whose checksum and header the caller has checked. The bytes are copied before this returns. A
-   * transactional batch needs `write`.
+   * Appends one batch. The caller must have validated its header and checksum. The bytes are copied before this method
+   * returns. `write` is required for a transactional batch.
    */
   begin(
     partition: string,
@@ -50,8 +50,8 @@ export class ConnectionAppends {
     waiter: BatchWaiter,
     write?: TransactionalWrite,
   ): void {
-    const known = this.#routes.partitionNow(partition); // an unknown one is refused later
-    // Maps find metadata's own string without comparing its characters.
+    const known = this.#routes.partitionNow(partition); // an unknown partition is rejected later
+    // Use the string from metadata, which map lookups can compare by identity.
     const name = known?.name ?? partition;
     const queue = this.#context.queues.get(name);
     let producer: TransactionalProducer | null = null;
@@ -67,9 +67,9 @@ export class ConnectionAppends {
   }
 
   /**
-   * ⛔ Call it when a batch is refused that the client will retry. Later batches are refused, too, until the client has
-   * the response. Otherwise they would overtake the retry, and in a compacted topic an older value would replace a newer
-   * one. Call the returned function when the response is sent.
+   * ⛔ Call this after rejecting a batch with a retriable error. Later batches are rejected too until the client has the
+   * response. Otherwise they would overtake the retry, and in a compacted topic an older value would replace a newer one.
+   * Call the returned function once the response is sent.
    */
   postpone(partition: string): () => void {
     return (this.#context.queues.get(partition) ?? this.#addQueue(partition)).postpone();
@@ -85,7 +85,7 @@ export class ConnectionAppends {
 function producerOf(batch: Uint8Array, write?: TransactionalWrite): TransactionalProducer {
   if (write === undefined) {
     throw new InvalidTransactionStateError(
-      "the batch is part of a transaction, and its request names no transactional id",
+      "the batch is transactional, but the request has no transactional id",
     );
   }
   const { producerEpoch, producerId } = decodeBatchHeader(batch);

@@ -53,7 +53,7 @@ function setUp(
   const routes = {
     memory: new MemoryBudget(clock),
     nodeId: 1,
-    unpacking: new DecompressionBudget(clock),
+    decompression: new DecompressionBudget(clock),
     callLeader,
     partitionNow: () => ({
       segments: [{ baseOffset: 0 }],

@@ -177,7 +177,7 @@ function ownLeader() {
     memory: new MemoryBudget(clock),
     callLeader,
     nodeId: 1,
-    unpacking: new DecompressionBudget(clock),
+    decompression: new DecompressionBudget(clock),
     partitionNow: (name: string) =>
       partitions[name] ??= { name, segments, topic: { settings: {} } },
     segments: {

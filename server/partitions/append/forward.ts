@@ -1,6 +1,6 @@
 /**
- * Brings an append to the leader of its partition's open segment. That is another node, or this one if the append has to wait
- * or is retried.
+ * Routes an append to the leader of the partition's open segment. The leader is usually remote. A local append takes
+ * this path if it has to wait or is retried.
  *
  * @module
  */
@@ -18,7 +18,7 @@ import { binary, defineService, type Endpoints, rpc, serve } from "../../rpc/mod
 import { type AppendRequest, appendRequest, batchResult } from "../routing/messages.ts";
 import { ifLeading, type Routes } from "../routing/routes.ts";
 
-/** What the coordinator says about the producer itself. After anything else the producer tries again. */
+/** Coordinator errors that are passed on to the producer. All others become retriable errors. */
 const REFUSALS: ReadonlySet<ErrorCode> = new Set([
   "forbidden",
   "invalidTransactionState",
@@ -30,7 +30,7 @@ const REFUSALS: ReadonlySet<ErrorCode> = new Set([
   "unknownProducer",
 ]);
 
-/** The response has an answer for each batch. `null`: the node doesn't lead the segment, and has done nothing. */
+/** The response has a result for each batch. `null` means that the node is not the leader and appended nothing. */
 export const APPEND_RPC = defineService("partitions", {
   append: rpc<AppendRequest, readonly BatchResult[] | null>({
     request: binary(appendRequest),
@@ -46,8 +46,8 @@ export function serveAppends(routes: Routes): Endpoints {
 }
 
 /**
- * Resolves when the append is committed, with an answer for each batch. If this node's open segment takes it at once, the
- * store has it before this returns.
+ * Resolves with a result for each batch once the append is committed. If a local segment accepts the append
+ * immediately, it is passed to the log store before this function returns.
  *
  * @throws the errors of `Routes.callLeader`.
  */
@@ -63,24 +63,24 @@ export function sendToLeader(
 }
 
 /**
- * Appends to an open segment that this node leads, for its own clients or for another node. `null`: it doesn't lead it. The
- * bytes are copied before this returns.
+ * Appends to a segment that this node leads, for a local client or another node. Resolves with `null` if this node is
+ * not the leader. The bytes are copied before this function returns.
  *
- * @throws {NotLeaderError | SegmentClosedError} Nothing was appended.
+ * @throws {NotLeaderError | SegmentClosedError} if nothing was appended.
  */
 function appendAsLeader(
   routes: Routes,
   { batch, hasPuts, partition, segment, write }: AppendRequest,
 ): Promise<readonly BatchResult[] | null> {
   const led = routes.segments.led(partition);
-  // Without a lease it would refuse, but an error costs more than this answer, and thousands of requests may wait.
+  // Without a lease the writer would throw. Returning `null` is cheaper, and thousands of requests may be waiting.
   if (led?.number !== segment || !led.writer.hasLease) return Promise.resolve(null);
   if (hasPuts) led.writer.applyPutLimit();
   if (write === null) return led.batches.append(batch);
   return led.batches.appendInTransaction(batch, joinFor(routes, partition, write));
 }
 
-/** How the leader of a partition asks the coordinator for the batches of a request. */
+/** Returns the callback with which the leader verifies a request's transaction with the coordinator. */
 function joinFor(
   routes: Routes,
   partition: string,
@@ -92,7 +92,7 @@ function joinFor(
       (error) => {
         if (REFUSALS.has(errorCodeOf(error))) throw error;
         throw new TransactionEndingError(
-          `the coordinator can't be asked now: ${wireMessage(error)}`,
+          `the transaction coordinator is unavailable: ${wireMessage(error)}`,
         );
       },
     );

@@ -1,17 +1,17 @@
 /**
- * The append path of all protocols. A record batch passes these calls:
+ * The append path for all protocols. A record batch goes through these steps:
  *
  * 1. `ConnectionAppends.begin` validates it (`batch_checks.ts`).
- * 2. `PartitionQueue.enqueue` keeps the order of one connection and partition.
- * 3. `Accumulator.join` collects the partition's batches of one event loop turn in a `PendingAppend`.
- * 4. `PendingAppend.send` passes them to `BatchAppender` if this node leads the open segment. Otherwise `sendToLeader`
+ * 2. `PartitionQueue.enqueue` preserves the order per connection and partition.
+ * 3. `Accumulator.join` collects the partition's batches from one event loop turn in a `PendingAppend`.
+ * 4. `PendingAppend.send` passes them to `BatchAppender` if this node is the leader. Otherwise `sendToLeader`
  *    (`forward.ts`) forwards them, and retries across failovers.
- * 5. At the leader, `BatchAppender` assigns the offsets. `SegmentWriter.appendWhole` passes the records to the log and to the
- *    replicas, and reports the commit to `PendingAppend.resolve` (both in `replication/leader/`).
+ * 5. On the leader, `BatchAppender` assigns the offsets. `SegmentWriter.appendWhole` passes the records to the log and
+ *    the followers, and reports the commit to `PendingAppend.resolve`. Both classes are in `replication/leader/`.
  *
- * `PutProducer` encodes the values of `PUT` as record batches, which enter at step 3.
+ * `PutProducer` encodes `PUT` values as record batches, which enter at step 3.
  *
- * ⛔ An append is never divided: one segment takes all of it, or nothing. So no response has to say which part was kept.
+ * ⛔ An append is atomic and is never split across segments, so no response has to report a partial write.
  *
  * @module
  */

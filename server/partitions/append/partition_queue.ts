@@ -1,13 +1,13 @@
 /**
- * Keeps the order of the batches that one connection sends to one partition.
+ * Preserves the order of the batches that one connection sends to one partition.
  *
- * ⛔ They enter the log in that order, also if this node forwards them, and if a segment ends meanwhile. So one append is
- * in flight at a time, and later batches accumulate behind it. If an append fails, so does everything behind it.
- * Otherwise the client's retry would come after those batches.
+ * ⛔ Batches enter the log in that order, even if they are forwarded or the segment is sealed. Only one append is in
+ * flight at a time, and later batches accumulate behind it. If it fails, all queued appends fail too. Otherwise they
+ * would overtake the client's retry.
  *
- * One exception lets a long append share the next commit. If its predecessor is in the log of this node's open segment, it
- * is appended right behind that, *early*. A log keeps nothing behind what it loses, so the order holds. Its outcome counts
- * only when it is the head of the queue.
+ * There is one exception, which lets a large append join the next commit. If its predecessor is already in the log of a
+ * local segment, it is appended immediately, as an *early append*. This is safe because a log can lose only a suffix.
+ * The outcome of an early append takes effect when it reaches the head of the queue.
  *
  * @module
  */
@@ -24,34 +24,34 @@ import type {
 } from "./pending_append.ts";
 
 /**
- * How long batches are refused after one has failed, in milliseconds. The client sent them before it had the response.
- * Its retry backoff is longer: at least 80 ms with Kafka's defaults.
+ * Time for which batches are rejected after a failure, in milliseconds. It covers batches that the client sent before it
+ * received the error. The client's retry backoff is longer, at least 80 ms with Kafka's defaults.
  */
 const REJECT_AFTER_FAILURE_MS = 50;
-/** Maximum number of early appends in a queue. ⛔ Each one completes the next, on the same stack. */
+/** Maximum number of early appends in a queue. ⛔ Each completes the next recursively, so this bounds the stack. */
 const EARLY_APPENDS_MAX = 64;
-/** Maximum number of idle queues that a connection keeps. */
+/** Maximum number of idle queues per connection. */
 const IDLE_QUEUES_MAX = 16;
 
-/** What the queues of a connection share. */
+/** State shared by the queues of a connection. */
 export interface QueueContext {
   readonly accumulator: Accumulator;
   readonly clock: Clock;
-  /** By partition. An idle queue removes itself. */
+  /** Queues by partition. An idle queue removes itself. */
   readonly queues: ShortLivedMap<string, PartitionQueue>;
 }
 
-/** Owns the appends of one connection and partition until it is their turn. `ConnectionAppends` calls it. */
+/** Owns the queued appends of one connection and partition. Called by `ConnectionAppends`. */
 export class PartitionQueue implements AppendListener {
   readonly #partition: string;
   readonly #context: QueueContext;
-  /** The head of the queue. It may also have batches of other connections. `null`: the queue is empty. */
+  /** The head of the queue, or `null` if it is empty. It may include batches from other connections. */
   #inFlight: PendingAppend | null = null;
-  /** The appends behind the head. They have only batches of this connection. */
+  /** The appends behind the head. They contain only batches from this connection. */
   readonly #behind: PendingAppend[] = listOf();
-  /** Number of refused batches whose response the client may not have yet. */
+  /** Number of rejections that the client may not have received yet. */
   #postponed = 0;
-  /** The successor of an idempotent batch that was just refused. It is refused, too. */
+  /** The next sequence number after a rejected idempotent batch. That batch must be rejected too. */
   #nextRejected: { key: string; timer: Timer } | null = null;
 
   constructor(partition: string, context: QueueContext) {
@@ -83,7 +83,7 @@ export class PartitionQueue implements AppendListener {
     append.addListener(this);
   }
 
-  /** The append in flight is done, so the next one becomes the head. */
+  /** Called when the in-flight append completes. Promotes the next append to the head. */
   onAppendDone(error?: unknown): void {
     if (error !== undefined) this.#failBehind(error);
     this.#inFlight = null;
@@ -96,9 +96,11 @@ export class PartitionQueue implements AppendListener {
 
   #failBehind(error: unknown): void {
     this.postpone()();
-    const behind = new UnavailableError(`a batch before it was given up: ${wireMessage(error)}`);
+    const behind = new UnavailableError(
+      `an earlier batch for ${this.#partition} failed: ${wireMessage(error)}`,
+    );
     for (const append of this.#behind.splice(0)) {
-      // ⛔ An early append may be in the log, so its outcome is as uncertain as its predecessor's.
+      // ⛔ An early append may already be in the log, so it gets the same error as its predecessor.
       append.fail(append.isEarly ? error : behind);
     }
   }
@@ -114,8 +116,8 @@ export class PartitionQueue implements AppendListener {
   }
 
   /**
-   * ⛔ A batch that is refused here must not be overtaken either. Refusals may end between a producer's first batch and its
-   * second. A partition that doesn't know the producer would accept the second, and then never the first.
+   * ⛔ Rejects a batch that would overtake a rejected one. The rejection period may end between a producer's first and
+   * second batch. A partition with no state for the producer would then accept the second, and never the first.
    *
    * @throws {UnavailableError}
    */
@@ -133,7 +135,9 @@ export class PartitionQueue implements AppendListener {
       });
       this.#nextRejected = { key: keyOf(baseSequence + recordCount), timer };
     }
-    throw new UnavailableError("a batch before it was refused for now: send it again");
+    throw new UnavailableError(
+      `an earlier batch for ${this.#partition} failed with a retriable error: retry`,
+    );
   }
 
   #forgetNext(): void {

@@ -1,15 +1,15 @@
 /**
- * One append: record batches for one partition, from the accumulator to their responses.
+ * The life cycle of an append, which is a group of record batches for one partition.
  *
  * | state | meaning | next |
  * | ----- | ------- | ---- |
- * | `accumulating` | It accepts batches, in the accumulator or behind the head of a queue. | `local`, `routed`, `early`, `done` |
- * | `local` | In flight: this node's open segment took it at once. No promise exists. | `decided` |
- * | `early` | The same, but it is not yet the head of its queue. | `local`, `held`, `done` |
- * | `held` | An early append whose outcome waits until it is the head. | `routed`, `done` |
- * | `decided` | The outcome waits for the next microtask (`completions.ts`). | `routed`, `done` |
- * | `routed` | In flight: `sendToLeader` forwards it, waits, or retries. | `done` |
- * | `done` | Its waiters have their responses, or it was merged into another append. | |
+ * | `accumulating` | Accepts batches, in the accumulator or in a queue. | `local`, `routed`, `early`, `done` |
+ * | `local` | In flight on the local segment. This fast path allocates no promise. | `decided` |
+ * | `early` | Like `local`, but not yet at the head of its queue. | `local`, `held`, `done` |
+ * | `held` | An early append that has an outcome and waits to reach the head. | `routed`, `done` |
+ * | `decided` | Has an outcome and waits for the next microtask (`completions.ts`). | `routed`, `done` |
+ * | `routed` | In flight in `sendToLeader`, which forwards, waits or retries. | `done` |
+ * | `done` | Its waiters were notified, or it was merged into another append. | |
  *
  * @module
  */
@@ -32,45 +32,45 @@ import { sendToLeader } from "./forward.ts";
 
 type AppendState = "accumulating" | "local" | "early" | "held" | "decided" | "routed" | "done";
 
-/** Waits for a batch without a promise. ⛔ Its methods must not throw. */
+/** Callbacks for the outcome of a batch, which avoid a promise. ⛔ They must not throw. */
 export interface BatchWaiter extends AppendWaiter {
-  /** `appendMs`: the batch's log append time, if the topic uses that. */
+  /** `appendMs` is the batch's timestamp if the topic uses `LogAppendTime`. */
   resolve(firstOffset: number, appendMs?: number): void;
 }
 
-/** For all batches of `PUT` values but the first. They have no sequence numbers, so they share its outcome. */
+/** Waiter for all but the first batch of a `PUT`. They have no sequence numbers, so they share the first's outcome. */
 const NO_WAITER: BatchWaiter = { resolve() {}, reject() {} };
 
 /** A queue that has batches in an append. */
 export interface AppendListener {
-  /** Called once, after all waiters. `error`: the whole append has failed. */
+  /** Called once, after all waiters. `error` is set if the entire append failed. */
   onAppendDone(error?: unknown): void;
 }
 
 /** The producer of a transactional append. */
 export interface TransactionalProducer {
   readonly write: TransactionalWrite;
-  /** Equal for batches that may be in one append. */
+  /** Batches with the same key can share an append. */
   readonly key: string;
 }
 
-/** What the appends of a node share. */
+/** State shared by the appends of a node. */
 export interface AppendContext {
   readonly routes: Routes;
   readonly buffers: BufferPool;
   readonly completions: Completions;
-  /** Only longer appends are sent early. */
+  /** Only appends above this size are sent early. */
   readonly earlyBytes: number;
 }
 
-/** Owns a copy of its batches, and their waiters. `Accumulator` creates and sends it. */
+/** Owns a copy of an append's batches, and their waiters. `Accumulator` creates and sends it. */
 export class PendingAppend implements BatchesWaiter {
   readonly partition: string;
-  /** `null`: the batches are not transactional. */
+  /** `null` if the batches are not transactional. */
   readonly producer: TransactionalProducer | null;
-  /** Whether a batch is from an idempotent producer. */
+  /** Whether any batch is from an idempotent producer. */
   isSequenced = false;
-  /** Set by the local segment. ⛔ They count only after {@link resolve}. */
+  /** The result of each batch, set by the local segment. ⛔ Valid only after {@link resolve}. */
   answers: readonly BatchResult[] = NO_ITEMS;
   #state: AppendState = "accumulating";
   /** See `AppendRequest.hasPuts`. */
@@ -78,13 +78,13 @@ export class PendingAppend implements BatchesWaiter {
   readonly #context: AppendContext;
   readonly #bytesMax: number;
   readonly #records: RecordBatchBuilder;
-  /** One for each batch, in their order. */
+  /** One waiter per batch, in order. */
   #waiters: readonly BatchWaiter[] = NO_ITEMS;
   #listeners: readonly AppendListener[] = NO_ITEMS;
-  /** The local segment whose log has it, and that log's `SegmentWriter.takenBack` at the time. */
+  /** The local segment whose log contains the append. The next field is its writer's rollback count at that time. */
   #loggedIn: OpenSegment | null = null;
   #takenBack = 0;
-  /** Why the local segment has refused it. `null`: it hasn't. */
+  /** The error from the local segment, or `null`. */
   #error: unknown = null;
 
   constructor(
@@ -102,18 +102,18 @@ export class PendingAppend implements BatchesWaiter {
     return this.#records.lengthBytes;
   }
 
-  /** Whether it was sent before it became the head of its queue. */
+  /** Whether the append was sent before it reached the head of its queue. */
   get isEarly(): boolean {
     return this.#state === "early" || this.#state === "held";
   }
 
-  /** Whether batches of this length and producer may be added. */
+  /** Whether batches of this size and producer can be added. */
   accepts(lengthBytes: number, producer: TransactionalProducer | null): boolean {
     return this.#state === "accumulating" && this.lengthBytes + lengthBytes <= this.#bytesMax &&
       producer?.key === this.producer?.key;
   }
 
-  /** Copies a batch to the end. */
+  /** Adds a copy of a batch. */
   add(batch: Uint8Array, waiter: BatchWaiter): void {
     const messages = recordCountOf(batch);
     this.#records.addBatch(batch, { messages, timestampMs: maxTimestampOf(batch) });
@@ -121,7 +121,7 @@ export class PendingAppend implements BatchesWaiter {
     this.isSequenced ||= isSequencedBatch(batch, 0);
   }
 
-  /** Like {@link add} for the batches of `PUT` values. They are encoded in place, which saves a copy. */
+  /** Adds `PUT` values as batches. They are encoded in place, which saves a copy. */
   addValues(
     values: readonly Uint8Array[],
     { encoder, nowMs, waiter }: { encoder: ValueBatches; nowMs: number; waiter: BatchWaiter },
@@ -133,7 +133,7 @@ export class PendingAppend implements BatchesWaiter {
     this.#hasPuts = true;
   }
 
-  /** Moves the batches of an append without listeners to the end. */
+  /** Moves the batches of `other` into this append. `other` must have no listeners. */
   merge(other: PendingAppend): void {
     const { bytes, count } = other.#records;
     this.#records.addPacked(bytes, 0, bytes.length, count);
@@ -152,7 +152,7 @@ export class PendingAppend implements BatchesWaiter {
     this.#route();
   }
 
-  /** Sends a long append now, if it comes right behind `previous` in the local log. */
+  /** Sends a large append immediately if it can directly follow `previous` in the local log. */
   maybeSendEarly(previous: PendingAppend): void {
     const led = previous.#loggedIn;
     if (led === null || this.producer !== null) return;
@@ -160,33 +160,33 @@ export class PendingAppend implements BatchesWaiter {
     this.#maybeAppendTo(led, "early", previous.#takenBack);
   }
 
-  /** For an early append. It completes at once if it can, so the appends of one commit share a write to the client. */
+  /** Promotes an early append. It completes synchronously if possible, so one commit needs one socket write. */
   becomeHead(): void {
     if (this.#state === "held") this.complete();
     else this.#state = "local";
   }
 
-  /** Only routing joins a transaction, and notes that an unavailable segment is back. */
+  /** Routing is required to join a transaction, and to clear the mark on a segment that was unavailable. */
   #maySkipRouting(led: OpenSegment): boolean {
     const { routes } = this.#context;
     if (this.producer !== null || routes.hasUnavailable) return false;
     const known = routes.partitionNow(this.partition);
-    // ⛔ Metadata may name the next segment before this one is closed.
+    // ⛔ Metadata may already have the next segment while this one is not yet closed.
     return known !== undefined && openSegmentOf(known).number === led.number;
   }
 
-  /** Returns false, and does nothing, if the segment can't take it at once. */
+  /** Returns false, without side effects, if the segment can't accept the append immediately. */
   #maybeAppendTo(led: OpenSegment, state: "local" | "early", takenBack?: number): boolean {
     const endBefore = led.writer.log.endOffset;
     if (this.#hasPuts) led.writer.applyPutLimit();
-    this.#state = state; // the segment may reject it within the call
+    this.#state = state; // set first, because the segment may reject it synchronously
     const isTaken = led.batches.maybeAppendFor(this, this.#records, takenBack);
     if (isTaken) this.#noteLogged(led, endBefore);
     else this.#state = "accumulating";
     return isTaken;
   }
 
-  /** ⛔ Each retry comes here: only routing has one time limit for all attempts. */
+  /** ⛔ All retries must go through here, because only routing enforces one deadline across attempts. */
   #route(): void {
     const { routes } = this.#context;
     const { partition, producer } = this;
@@ -204,17 +204,17 @@ export class PendingAppend implements BatchesWaiter {
     this.#takenBack = this.#loggedIn?.writer.takenBack ?? 0;
   }
 
-  /** For the local segment: the append is committed. */
+  /** Called by the local segment when the append is committed. */
   resolve(): void {
     this.#decide(null);
   }
 
-  /** For the local segment. */
+  /** Called by the local segment when the append fails. */
   reject(error: unknown): void {
     this.#decide(error);
   }
 
-  /** ⛔ A segment may report several outcomes. Only the first one counts. */
+  /** ⛔ A segment may report more than one outcome. Only the first is used. */
   #decide(error: unknown): void {
     if (this.#state !== "local" && this.#state !== "early") return;
     this.#error = error;
@@ -222,7 +222,7 @@ export class PendingAppend implements BatchesWaiter {
     if (this.#state === "decided") this.#context.completions.defer(this);
   }
 
-  /** Acts on the outcome from the local segment. */
+  /** Handles the outcome from the local segment. */
   complete(): void {
     if (this.#error === null) this.#succeed(this.answers);
     else if (isNotLeading(this.#error)) this.#route();
@@ -233,7 +233,8 @@ export class PendingAppend implements BatchesWaiter {
     this.#becomeDone();
     for (let index = 0; index < this.#waiters.length; index++) {
       const waiter = this.#waiters[index]!;
-      const answer = answers[index] ?? new OutcomeUnknownError("its leader's answer is missing");
+      const answer = answers[index] ??
+        new OutcomeUnknownError("the leader's response has no result for this batch");
       if (typeof answer === "number") waiter.resolve(answer);
       else if ("appendMs" in answer) waiter.resolve(answer.offset, answer.appendMs);
       else waiter.reject(answer);

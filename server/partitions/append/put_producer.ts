@@ -1,10 +1,10 @@
 /**
- * Encodes the values of `PUT` as record batches, as a Kafka producer would, and adds them to the accumulator. The values that
- * a partition gets in one event loop turn share their batches: a batch for each would add 77 bytes to each message. Their
- * timestamp is the cluster's date, so a node with a wrong clock doesn't date them in the past.
+ * Encodes `PUT` values as record batches, like a Kafka producer, and adds them to the accumulator. Values for a partition
+ * from the same event loop turn share batches, because a batch per value would add 77 bytes to each message. The
+ * timestamp is the cluster time, so a node with a slow clock doesn't backdate messages.
  *
- * They need no `PartitionQueue`. A text session reads nothing before it has all responses, and its values for a partition are
- * one append.
+ * No `PartitionQueue` is needed. A text session reads no further requests until it has all responses, and its values for
+ * a partition form one append.
  *
  * @module
  */
@@ -17,14 +17,14 @@ import { isCompacted, type PartitionInfo } from "../../metadata/mod.ts";
 import { type Accumulator, APPEND_TARGET_BYTES } from "./accumulator.ts";
 import type { BatchWaiter } from "./pending_append.ts";
 
-/** About how much a record adds to its value. */
+/** Approximate encoding overhead per record. */
 const RECORD_OVERHEAD_BYTES = 8;
 
 /** Values for one partition, from one or more connections. */
 class Puts implements BatchWaiter {
   readonly values: Uint8Array[] = listOf();
   lengthBytes = 0;
-  /** `index`: of the waiter's first value. */
+  /** Each waiter, with the index of its first value. */
   readonly waiters: { waiter: BatchWaiter; index: number }[] = listOf();
 
   constructor(readonly partition: PartitionInfo) {}
@@ -38,14 +38,14 @@ class Puts implements BatchWaiter {
   }
 }
 
-/** Owns the values of a node's `PUT`s until the end of the turn. `ClusterBroker` calls it. */
+/** Owns a node's `PUT` values until the end of the event loop turn. Called by `ClusterBroker`. */
 export class PutProducer {
   readonly #accumulator: Accumulator;
   readonly #clock: Clock;
   readonly #encoder: ValueBatches;
-  /** What the next flush encodes. */
+  /** The values that the next flush encodes. */
   #ready: Puts[] = listOf();
-  /** By partition: the last of those. */
+  /** The last entry of `#ready` for each partition. */
   readonly #open: ShortLivedMap<PartitionInfo, Puts> = new ShortLivedMap();
 
   constructor(accumulator: Accumulator, parts: { clock: Clock; crc32c: Crc32c }) {
@@ -54,7 +54,7 @@ export class PutProducer {
     this.#encoder = new ValueBatches(parts);
   }
 
-  /** Appends at least one value, in order, all or none. ⛔ Their bytes must not change before the waiter is called. */
+  /** Appends one or more values atomically and in order. ⛔ Their bytes must not change until the waiter is called. */
   put(partition: PartitionInfo, values: readonly Uint8Array[], waiter: BatchWaiter): void {
     let lengthBytes = 0;
     for (const { length } of values) lengthBytes += length + RECORD_OVERHEAD_BYTES;
@@ -87,9 +87,9 @@ export class PutProducer {
       const advice = "send messages with a key, by HTTP or a Kafka client";
       throw new RejectedError(`${name} is compacted: ${advice}`);
     }
-    // ⛔ One append for all batches. Several could overtake each other when a segment ends.
+    // ⛔ Use one append for all batches. Separate appends could be reordered at a rollover.
     const append = this.#accumulator.join(name, puts.lengthBytes, false);
     append.addValues(puts.values, { encoder: this.#encoder, nowMs, waiter: puts });
-    puts.values.length = 0; // the views need not live until the commit
+    puts.values.length = 0; // release the views before the commit
   }
 }

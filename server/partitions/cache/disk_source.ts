@@ -1,9 +1,9 @@
 /**
- * Reads a log on this node's disk, and prefetches for consumers that lag.
+ * Reads a local log, and prefetches for lagging consumers.
  *
- * Such a consumer has one request in flight, and waits for it: with Java's, the node's read was a third of the time. So its
- * next read begins when its response is sent. The page cache serves all other reads. Only committed entries are prefetched,
- * so an open segment may grow meanwhile.
+ * A lagging consumer has one request in flight and waits for it. With the Java client, the disk read took a third of the
+ * round trip. The next read therefore starts as soon as a response is sent. All other reads rely on the page cache. Only
+ * committed messages are prefetched, so concurrent appends to an open segment are harmless.
  *
  * @module
  */
@@ -14,14 +14,14 @@ import type { RangeKind } from "./range_cache.ts";
 import { BUFFER_BYTES, type ReadBuffers, type ReadMemory } from "./read_buffers.ts";
 import { type LocatedMessages, type RequestedMessages, sliceMessages } from "./record_slices.ts";
 
-/** Only reads with at least this limit prefetch, in bytes. */
+/** Minimum `maxBytes` of a read that triggers a prefetch. */
 const PREFETCH_BYTES_MIN = 384 * 1024;
-/** Maximum number of prefetched reads. This bounds the disk's work for consumers that don't come back. */
+/** Maximum number of prefetched reads. It bounds the I/O that is wasted on consumers that stop fetching. */
 const PREFETCHES_MAX = 8;
-/** A read that was cut short is extended if it leaves this much of its limit, in bytes. Less isn't worth loading a frame. */
+/** Minimum unused limit for which a short read is extended, in bytes. Less isn't worth loading another frame. */
 const EXTENSION_BYTES_MIN = 256 * 1024;
 
-/** Prefetched reads, by their log and the offset at which a consumer will continue. */
+/** Prefetched reads, keyed by log and by the consumer's next offset. */
 const DISK_RANGES: RangeKind<LocatedMessages> = {
   isRemote: false,
   expiryMs: 1000,
@@ -29,12 +29,12 @@ const DISK_RANGES: RangeKind<LocatedMessages> = {
   free: ({ release }) => release?.(),
 };
 
-/** Entries of a log that holds their first offset. */
+/** A read from a log that contains the requested offset. */
 export interface DiskRead extends RequestedMessages {
   readonly log: Pick<Log, "readFromOffset">;
 }
 
-/** Returns no entries if the first one isn't written yet. The caller owns the bytes until it releases them. */
+/** Reads messages. The result is empty if the first isn't written yet. The caller must release the bytes. */
 export async function readFromDisk(memory: ReadMemory, wanted: DiskRead): Promise<LocatedMessages> {
   if (wanted.maxBytes < PREFETCH_BYTES_MIN) return await readIntoBuffer(memory.buffers, wanted);
   const entries = await takePrefetched(memory, wanted) ??
@@ -44,7 +44,7 @@ export async function readFromDisk(memory: ReadMemory, wanted: DiskRead): Promis
   if (count <= 0 || release === undefined) return entries;
   return {
     ...entries,
-    // Not earlier: the response that waits to be sent comes first.
+    // Prefetch only on release, so that it doesn't delay the pending response.
     release: () => {
       release();
       maybePrefetch(memory, { ...wanted, offset, count });
@@ -64,7 +64,7 @@ function maybePrefetch({ buffers, cache }: ReadMemory, wanted: DiskRead): void {
   });
 }
 
-/** `null`: nothing was prefetched, or that has failed. Then the consumer reads again, and gets the error itself. */
+/** Returns `null` if there is no prefetch or it failed. The caller then repeats the read and gets any error itself. */
 async function takePrefetched(
   { cache }: ReadMemory,
   wanted: DiskRead,
@@ -74,7 +74,7 @@ async function takePrefetched(
   cache.take(range);
   await range.arrival;
   const entries = range.value;
-  // ⛔ This reader may have a lower bound: the prefetch may be for one that also reads open transactions.
+  // ⛔ Trim the result. It may have been prefetched for a `read_uncommitted` consumer with a higher end offset.
   if (entries?.count) return { ...entries, ...sliceMessages(entries, wanted) };
   entries?.release?.();
   return null;
@@ -92,7 +92,7 @@ async function readIntoBuffer(buffers: ReadBuffers, wanted: DiskRead): Promise<L
     if (window === undefined) return found;
     const isInWindow = found.bytes.buffer === window.buffer;
     if (isInWindow && read.isCutShort) found = await extendRead(found, wanted, window);
-    // Before the records in the window is a frame's header.
+    // The frame header precedes the records in the window, and can be overwritten.
     const headroomBefore = isInWindow ? found.bytes.byteOffset : 0;
     return { ...found, headroomBefore, release: () => buffers.give(window) };
   } finally {
@@ -101,8 +101,8 @@ async function readIntoBuffer(buffers: ReadBuffers, wanted: DiskRead): Promise<L
 }
 
 /**
- * Adds what one more read brings to entries in the window, if they leave much of the limit. A consumer's request costs as
- * much as a third of a megabyte, however little it brings.
+ * Extends a short result with one more read into the same window. The fixed cost of a fetch request equals that of about
+ * 300 KB of data, so fuller responses are worth the extra read.
  */
 async function extendRead(
   found: LocatedMessages,
@@ -114,7 +114,7 @@ async function extendRead(
   const room = window.subarray(byteOffset + length);
   const leftBytes = Math.min(maxBytes - length, room.length);
   if (from >= end || leftBytes < EXTENSION_BYTES_MIN) return found;
-  // What is wrong there, the consumer learns when it asks for these entries.
+  // Ignore errors here. The consumer gets them when it fetches these offsets.
   const limits = { maxBytes: leftBytes, window: room };
   const read = await readMessagesBefore(log, { offset: from, end, limits }).catch(() => null);
   const more = read && read.messages;

@@ -1,14 +1,14 @@
 /**
- * The read cache of a node: one cache of committed ranges, with one limit and one eviction policy (`range_cache.ts`).
+ * A node's read cache. It holds committed ranges under one size limit and one eviction policy (`range_cache.ts`).
  *
- * | source | what is cached | who owns the bytes that a read returns |
- * | ------ | -------------- | -------------------------------------- |
- * | disk (`disk_source.ts`) | the next read of a lagging consumer | the reader, which takes the buffer out of the cache |
- * | peer (`peer_source.ts`) | ranges of sealed segments, for all readers | the reader, which gets a copy |
- * | bucket (`backup/bucket_reads.ts`) | blocks, indexes and manifests, for all readers | the cache: the reader copies them in the same turn |
+ * | source | cached data | owner of the returned bytes |
+ * | ------ | ----------- | --------------------------- |
+ * | disk (`disk_source.ts`) | a lagging consumer's next read | the caller, which removes the buffer from the cache |
+ * | peer (`peer_source.ts`) | ranges of sealed segments | the caller, which gets a copy |
+ * | bucket (`features/backup/`) | blocks, indexes, manifests | the cache; the caller must copy them in the same turn |
  *
- * Queues and shared cursors keep the unread rest of their last read here, and fetches keep the lists of aborted transactions.
- * `read_buffers.ts` has the reusable buffers. This folder uses no other one of `partitions/`.
+ * The cache also holds the read-ahead of queues and shared cursors, and the lists of aborted transactions.
+ * `read_buffers.ts` pools the buffers. This directory depends on no other directory of `partitions/`.
  *
  * @module
  */

@@ -1,8 +1,8 @@
 /**
- * Reads sealed segments that only other nodes hold, through the cache.
+ * Reads sealed segments from other nodes, through the cache.
  *
- * The consumers of a partition are mostly near each other, so each range is loaded once for all of them. While they read
- * one, the next is prefetched.
+ * The consumers of a partition usually have similar offsets, so each range is loaded once and shared. While they read
+ * one range, the next is prefetched.
  *
  * @module
  */
@@ -13,33 +13,33 @@ import type { CachedRange, Priority, RangeKind } from "./range_cache.ts";
 import type { ReadMemory } from "./read_buffers.ts";
 import { type LocatedMessages, type RequestedMessages, sliceMessages } from "./record_slices.ts";
 
-/** Minimum that a range counts, in bytes. It bounds the number of ranges that a lookup passes. */
+/** Minimum accounted size of a range, in bytes. It bounds the number of ranges that a lookup scans. */
 const RANGE_BYTES_MIN = 64 * 1024;
 /**
- * For a sequential reader, each range is this many times longer than the one before, up to {@link READ_BYTES_MAX}. So a
- * single message doesn't cost a megabyte.
+ * Growth factor of successive ranges for a sequential reader, up to {@link READ_BYTES_MAX}. Ranges start small, so that
+ * reading a single message doesn't transfer a megabyte.
  */
 const GROWTH = 8;
 
-/** A sealed segment that other nodes hold. */
+/** A sealed segment with replicas on other nodes. */
 export interface PeerSegment {
-  /** Names its log, with the generation. */
+  /** The name of the segment's log, including the generation. */
   readonly logName: string;
-  /** Its number of entries. */
+  /** Number of messages in the segment. */
   readonly count: number;
-  /** Reads entries from one of these nodes. A long response arrives in `memory`. */
+  /** Reads messages from one of the replicas. A large response is received into `memory`. */
   readonly call: (wanted: RequestedMessages, memory?: ResponseMemory) => Promise<LocatedMessages>;
 }
 
 interface PeerRange {
   readonly entries: LocatedMessages;
-  /** Whether it begins where another range ends. */
+  /** Whether the range starts at the end of another cached range. */
   readonly isSequential: boolean;
-  /** The entries after the last read. The next read probably begins there, and needn't pass the others. */
+  /** The messages after the last read. The next read probably starts here, and can skip the scan. */
   rest: LocatedMessages;
 }
 
-/** By the log's name and offsets in the segment. */
+/** Keyed by log name and segment-relative offset. */
 const PEER_RANGES: RangeKind<PeerRange> = {
   isRemote: true,
   expiryMs: 60_000,
@@ -48,7 +48,7 @@ const PEER_RANGES: RangeKind<PeerRange> = {
   free: ({ entries }) => entries.release?.(),
 };
 
-/** May return fewer entries than the limits allow. The caller owns the bytes until it releases them. */
+/** Reads messages, possibly fewer than the limits allow. The caller must release the bytes. */
 export async function readFromPeer(
   memory: ReadMemory,
   segment: PeerSegment,
@@ -73,12 +73,12 @@ export async function readFromPeer(
     return { ...found, ...buffers.copyOf(found.bytes) };
   } finally {
     range.pins--;
-    // Ranges may have been longer than expected, and pinned until now.
+    // Ranges may have been larger than expected, and couldn't be evicted while pinned.
     cache.makeSpace(PEER_RANGES, { bytes: 0, priority: "blocking" });
   }
 }
 
-/** Returns the range with the wanted offset. `null`: the cache has no space for it. */
+/** Returns the range that contains the requested offset, or `null` if the cache is full. */
 function findOrLoad(
   { buffers, cache }: ReadMemory,
   { call, count, logName }: PeerSegment,
@@ -95,7 +95,7 @@ function findOrLoad(
     key: logName,
     start: offset,
     end: offset + 1,
-    // After a message that is longer than the limit there is probably another one.
+    // A message that exceeds the limit is probably followed by another one of that size.
     expectedBytes: Math.max(maxBytes, beforeBytes, RANGE_BYTES_MIN),
     priority,
     load: async () => {

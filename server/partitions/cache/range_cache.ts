@@ -1,16 +1,16 @@
 /**
- * The cache of committed ranges. It keeps what a node has read or prefetched, within the share `read_cache` of `--memory`.
+ * The cache of committed ranges. It holds data that a node has read or prefetched, up to the `read_cache` memory share.
  *
- * **Nothing is invalidated.** Committed records never change, and a key names one log: a rewritten segment has another
- * generation, and a recreated topic has other segment numbers. A range may hold records that were deleted since. So readers
- * check the offset in metadata first, and cut what they get at their own high watermark or last stable offset.
+ * **Invalidation** is not needed. Committed records are immutable, and a key identifies one log: a compacted segment has
+ * a new generation, and a re-created topic has new segment numbers. A range may contain deleted records, so callers
+ * check the offset against metadata first. They also trim results at their high watermark or last stable offset.
  *
- * **Eviction.** Ranges that were read to their end go first, so a scan reuses its own memory. Then the least recently used
- * ones go, as far as the {@link Priority} allows. One kind of range takes at most half of the cache, so no reader can evict
- * everybody. A range that is larger than that half is kept alone.
+ * **Eviction.** Fully consumed ranges are evicted first, so a scan recycles its own memory. Other ranges follow in LRU
+ * order, subject to the {@link Priority}. Each kind of range is limited to half of the cache, so that one reader can't
+ * evict all others. A range that exceeds this limit is cached as the only one of its kind.
  *
- * **A load belongs to the cache**, and not to the reader that began it. It is in the cache from its start, so other readers
- * share it, and it goes on if that client hangs up.
+ * **Loads** are owned by the cache, not by the reader that starts them. A range is inserted when its load starts, so
+ * other readers share the load, and it continues if the client disconnects.
  *
  * @module
  */
@@ -19,13 +19,13 @@ import type { Clock, Timer } from "../../../world/mod.ts";
 import { shareBytes } from "../../common/mod.ts";
 
 /**
- * By the reason for a load: how much of its kind's half it may fill, and how long an unread range of that kind must be idle
- * before it is evicted. ⛔ Without the idle time, a consumer of many partitions would evict what it is about to read.
+ * Limits by load priority: the fraction of its kind's limit that a load may fill, and the idle time before it may evict
+ * an unread range of that kind. ⛔ Without the idle time, a consumer of many partitions would evict its own next reads.
  */
 const PRIORITIES = {
-  /** A reader waits for the range. */
+  /** A reader is waiting for the range. */
   blocking: { fraction: 1, idleMs: 0 },
-  /** A reader comes back for the range, and reads other partitions meanwhile. */
+  /** A reader will return for the range, and reads other partitions in the meantime. */
   deferred: { fraction: 1, idleMs: 10_000 },
   prefetch: { fraction: 3 / 4, idleMs: 60_000 },
 } as const;
@@ -33,63 +33,63 @@ const PRIORITIES = {
 /** See {@link PRIORITIES}. */
 export type Priority = keyof typeof PRIORITIES;
 
-/** Other kinds evict an unread range from a peer or the bucket only after this idle time, in milliseconds. */
+/** Idle time before another kind may evict an unread remote range, in milliseconds. */
 const REMOTE_IDLE_MS = 10_000;
-/** Interval of the search for expired ranges, in milliseconds. */
+/** Interval between expiry scans, in milliseconds. */
 const EXPIRY_INTERVAL_MS = 500;
-/** Memory of a range besides its content, in bytes. */
+/** Fixed memory overhead of a range, in bytes. */
 const OVERHEAD_BYTES = 512;
 
-/** One kind of cached ranges. Its owner declares it as a constant. */
+/** Describes one kind of cached range. Each user of the cache declares its kind as a constant. */
 export interface RangeKind<Value> {
   /** Size of a value, in bytes. */
   sizeOf(value: Value): number;
-  /** The positions that a loaded value covers. Default: those that were asked for. */
+  /** Returns the positions that a loaded value covers. Default: the requested ones. */
   boundsOf?(value: Value): { start: number; end: number };
   /** Frees the memory of a value that is evicted or removed. */
   free?(value: Value): void;
   /** Whether a miss costs a request to a peer or the bucket. */
   readonly isRemote: boolean;
-  /** An idle range expires after this time, in milliseconds. Default: never. */
+  /** Idle time after which a range expires, in milliseconds. Default: never. */
   readonly expiryMs?: number;
-  /** A failed load stays for this time, so that readers who come back get its error, in milliseconds. Default: 0. */
+  /** Time for which a failure is cached so that returning readers get the error, in milliseconds. Default: 0. */
   readonly failureMs?: number;
 }
 
-/** Names a log, or the one reader that a range is for. */
+/** Identifies a log, or the single reader that owns a range. */
 type Key = string | object;
 
-/** What to load. Without `start` and `end` the key has only one range. */
+/** Describes a load. Omit `start` and `end` if the key has only one range. */
 export interface RangeLoad<Value> {
   readonly key: Key;
-  /** Offsets or block numbers, as the kind chooses. `end` is exclusive. */
+  /** An offset or a block number, depending on the kind. `end` is exclusive. */
   readonly start?: number;
   readonly end?: number;
-  /** What the range counts until it has arrived. */
+  /** The accounted size until the load completes. */
   readonly expectedBytes: number;
   readonly priority: Priority;
   readonly load: () => Promise<Value>;
 }
 
-/** One range: in flight, loaded or failed. Readers change only `pins`. */
+/** A range that is loading, loaded or failed. Readers may modify only `pins`. */
 export class CachedRange<Value> {
   start = 0;
   end = 1;
-  /** `null`: the range is in flight, has failed, or was evicted. ⛔ After an `await` it is valid only with a pin. */
+  /** `null` while loading, after a failure, and after eviction. ⛔ Pin the range to use it across an `await`. */
   value: Value | null = null;
   error: Error | null = null;
-  /** Resolves when the load has ended. Never rejects. */
+  /** Resolves when the load succeeds or fails. Never rejects. */
   arrival: Promise<void> = Promise.resolve();
   /** A pinned range isn't evicted. A load in flight holds one pin. */
   pins = 0;
-  /** When the load began or ended, or the range was last read. */
+  /** Time of the last read, or of the start or completion of the load. */
   usedMs = 0;
   sizeBytes = 0;
 
   constructor(readonly kind: RangeKind<Value>, readonly key: Key) {}
 }
 
-/** The ranges of one kind. Each is in `consumed` or in `unread`, the least recently used one first. */
+/** The ranges of one kind. Each is in either `consumed` or `unread`. Both sets are in LRU order. */
 class Section {
   readonly byKey: Map<Key, Set<CachedRange<unknown>>> = new Map();
   readonly consumed: Set<CachedRange<unknown>> = new Set();
@@ -101,7 +101,7 @@ class Section {
   }
 }
 
-/** Owns all cached ranges of a node. The sources in this folder, the bucket's reader, queues and shared cursors call it. */
+/** Owns a node's cached ranges. Called by the disk, peer and bucket sources, by queues and by shared cursors. */
 export class RangeCache {
   readonly #clock: Pick<Clock, "after" | "nowMs">;
   readonly #bytesMax: number;
@@ -119,13 +119,13 @@ export class RangeCache {
     return this.#usedBytes;
   }
 
-  /** Number of ranges of a kind. */
+  /** Returns the number of ranges of a kind. */
   count(kind: RangeKind<unknown>): number {
     const { consumed, unread } = this.#sectionOf(kind);
     return consumed.size + unread.size;
   }
 
-  /** Returns the range that covers a position. It may be in flight, or have failed recently. This counts as no use. */
+  /** Returns the range that covers a position, even if it is loading or recently failed. Doesn't update LRU order. */
   find<Value>(kind: RangeKind<Value>, key: Key, at: number = 0): CachedRange<Value> | null {
     for (const range of this.#sectionOf(kind).byKey.get(key) ?? []) {
       if (at < range.start || at >= range.end) continue;
@@ -137,7 +137,7 @@ export class RangeCache {
     return null;
   }
 
-  /** Begins a load. Returns `null` if there is no space for it. */
+  /** Starts a load. Returns `null` if the range doesn't fit. */
   load<Value>(kind: RangeKind<Value>, wanted: RangeLoad<Value>): CachedRange<Value> | null {
     const { end = 1, expectedBytes, key, load, priority, start = 0 } = wanted;
     if (!this.makeSpace(kind, { bytes: expectedBytes, priority })) return null;
@@ -155,7 +155,7 @@ export class RangeCache {
     return range;
   }
 
-  /** Adds a value as the only range of its key. If there is no space, it frees the value and returns `null`. */
+  /** Stores a value as the only range of its key. If it doesn't fit, frees the value and returns `null`. */
   put<Value>(
     kind: RangeKind<Value>,
     { key, priority, value }: { key: Key; priority: Priority; value: Value },
@@ -172,7 +172,7 @@ export class RangeCache {
     return range;
   }
 
-  /** Notes a read. `isConsumed`: it has reached the range's end, so the range is among the first to be evicted. */
+  /** Records a read. Set `isConsumed` if it reached the end of the range, which is then evicted first. */
   touch(range: CachedRange<unknown>, { isConsumed = false } = {}): void {
     const { consumed, unread } = this.#sectionOf(range.kind);
     if (!consumed.delete(range) && !unread.delete(range)) return;
@@ -180,7 +180,7 @@ export class RangeCache {
     range.usedMs = this.#clock.nowMs();
   }
 
-  /** Counts the present size of a range's value, and evicts others if it has grown beyond the limit. */
+  /** Updates a range's accounted size, and evicts other ranges if the limit is exceeded. */
   resize(range: CachedRange<unknown>): void {
     const { kind, sizeBytes, value } = range;
     if (!this.#sectionOf(kind).has(range)) return;
@@ -191,7 +191,7 @@ export class RangeCache {
     range.pins--;
   }
 
-  /** Takes a range out of the cache, also one in flight. The caller owns its value from now on, and frees it. */
+  /** Removes a range, even one that is loading, and transfers ownership of its value. The caller must free it. */
   take(range: CachedRange<unknown>): void {
     const { byKey, consumed, unread } = this.#sectionOf(range.kind);
     if (!consumed.delete(range) && !unread.delete(range)) return;
@@ -206,11 +206,11 @@ export class RangeCache {
     const { kind, value } = range;
     this.take(range);
     range.value = null;
-    // Last: `free` may call the cache.
+    // Call `free` last, because it may re-enter the cache.
     if (value !== null) kind.free?.(value);
   }
 
-  /** Evicts ranges until `bytes` more of a kind fit. Returns whether they do. */
+  /** Evicts ranges to free `bytes` for the kind. Returns whether it succeeded. */
   makeSpace(
     kind: RangeKind<unknown>,
     { bytes, priority }: { bytes: number; priority: Priority },
@@ -222,7 +222,7 @@ export class RangeCache {
       const isOwnFull = own.usedBytes + neededBytes > ownBytesMax;
       if (!isOwnFull && this.#usedBytes + neededBytes <= this.#bytesMax) return true;
       const victim = this.#chooseVictim(kind, { idleMs, isOwnFull });
-      // ⛔ Each kind may have one range for a reader. Otherwise other kinds could stop its readers forever.
+      // ⛔ Always admit one non-prefetch range per kind. Otherwise other kinds could starve its readers.
       if (victim === undefined) return own.usedBytes === 0 && priority !== "prefetch";
       this.remove(victim);
     }
@@ -234,7 +234,7 @@ export class RangeCache {
     this.#expiryTimer?.cancel();
   }
 
-  /** The next range to evict for a range of `kind`. The kind that uses most memory pays first. */
+  /** Selects the next range to evict for a range of `kind`. It prefers the kind that uses the most memory. */
   #chooseVictim(
     kind: RangeKind<unknown>,
     { idleMs, isOwnFull }: { idleMs: number; isOwnFull: boolean },

@@ -1,5 +1,5 @@
 /**
- * Reusable buffers for reads, and how much of one a response may hold until its client has read it.
+ * A pool of read buffers, and the rule for when a pending response may hold on to one.
  *
  * @module
  */
@@ -8,36 +8,36 @@ import type { Clock, Scheduler } from "../../../world/mod.ts";
 import { READ_BYTES_MAX } from "../../common/mod.ts";
 import type { RangeCache } from "./range_cache.ts";
 
-/** Large enough for a read of {@link READ_BYTES_MAX}, with the rest of its frames. */
+/** Buffer size. It fits a read of {@link READ_BYTES_MAX} plus the remainder of its first and last frames. */
 export const BUFFER_BYTES: number = 1024 * 1024 + 384 * 1024;
-/** Results up to this size are copied before they are sent, so the buffer is free again at once. */
+/** Results up to this size are copied before they are sent, which frees the buffer immediately. */
 const COPIED_BYTES_MAX = 32 * 1024;
-/** Other reads below this size would block a large buffer until they are sent: they allocate their own. */
+/** Uncopied reads below this size allocate their own buffer, so that they don't tie up a large one. */
 const READ_BYTES_MIN = 128 * 1024;
-/** What is left free before a copy, for the header of a response. */
+/** Space reserved in front of a copy, for the response header. */
 const HEADROOM_BYTES = 64;
-/** Buffers that are kept while there are no reads. */
+/** Maximum number of idle buffers in the pool. */
 const IDLE_BUFFERS_MAX = 16;
-/** Buffers that no read has needed for this long are dropped at the end of the next read, in milliseconds. */
+/** Idle time after which a buffer is dropped at the next release, in milliseconds. */
 const UNUSED_MS_MAX = 1000;
-/** Concurrent reads. Each one loads whole frames, however little it returns. Further ones wait. */
+/** Maximum number of concurrent disk reads. Each loads complete frames, however little it returns. */
 const READS_MAX = 32;
-/** Estimates for a large and for a small read, in milliseconds. */
+/** Estimated cost of a large and a small read, in milliseconds. */
 const READ_MS = { read: 1, short: 0.25 } as const;
-/** A read of at most this many messages counts as small. */
+/** Maximum number of messages in a small read. */
 const SMALL_READ_MESSAGES_MAX = 16;
 
-/** The memory that a node's reads share. */
+/** The cache and the buffer pool that a node's reads share. */
 export interface ReadMemory {
   readonly cache: RangeCache;
   readonly buffers: ReadBuffers;
 }
 
-/** Owns a node's idle read buffers, and limits its concurrent disk reads. The sources of the cache call it. */
+/** Owns a node's idle read buffers, and limits concurrent disk reads. Called by the cache's sources. */
 export class ReadBuffers {
   readonly #turns: Scheduler;
   readonly #clock: Pick<Clock, "nowMs">;
-  /** The one that was used last is at the end. */
+  /** Idle buffers, most recently used last. */
   readonly #idle: { buffer: Uint8Array; sinceMs: number }[] = [];
   #reads = 0;
   readonly #queue: (() => void)[] = [];
@@ -48,15 +48,15 @@ export class ReadBuffers {
   }
 
   /**
-   * Call before a read of `count` messages. Returns `undefined` if it may start now, otherwise a promise for its turn.
-   * ⛔ Without turns, a thousand clients that ask at once for a megabyte each keep all others waiting for seconds.
+   * Admits a read of `count` messages. Returns `undefined` if it can start now, or else a promise to await.
+   * ⛔ Without admission control, 1,000 concurrent fetches of 1 MB would block all other clients for seconds.
    */
   begin(count: number): Promise<void> | undefined {
     const lane = laneOf(count);
     return this.#turns.admit(lane, READ_MS[lane])?.then(this.#takeSlot) ?? this.#takeSlot();
   }
 
-  /** Call after each read, with the same count: the next one may start. */
+  /** Finishes a read and admits the next one. Pass the same `count` as to {@link begin}. */
   end(count: number): void {
     const waiting = this.#queue.shift(), lane = laneOf(count);
     if (waiting === undefined) this.#reads--;
@@ -70,20 +70,20 @@ export class ReadBuffers {
     return undefined;
   };
 
-  /** Returns a buffer for a read of so many bytes, or `undefined` if the read should allocate its own. */
+  /** Returns a pooled buffer for a read of `maxBytes`, or `undefined` if the read should allocate its own. */
   take(maxBytes: number): Uint8Array | undefined {
     const isInBetween = maxBytes > COPIED_BYTES_MAX && maxBytes < READ_BYTES_MIN;
     if (isInBetween || maxBytes > READ_BYTES_MAX) return undefined;
     return this.#idle.pop()?.buffer ?? new Uint8Array(BUFFER_BYTES);
   }
 
-  /** Returns memory for so many bytes, which may be longer. `give` it back. */
+  /** Returns a buffer of at least `bytes`. The caller must return it to the pool. */
   takeFor(bytes: number): Uint8Array {
     if (bytes < READ_BYTES_MIN || bytes > BUFFER_BYTES) return new Uint8Array(bytes);
     return this.#idle.pop()?.buffer ?? new Uint8Array(BUFFER_BYTES);
   }
 
-  /** Copies shared records to memory that the reader may change, and may keep until it releases it. */
+  /** Copies shared records into a buffer that the caller owns and may modify until it calls `release`. */
   copyOf(shared: Uint8Array): { bytes: Uint8Array; headroomBefore: number; release: () => void } {
     const memory = this.takeFor(HEADROOM_BYTES + shared.length);
     memory.set(shared, HEADROOM_BYTES);
@@ -91,11 +91,11 @@ export class ReadBuffers {
     return { bytes, headroomBefore: HEADROOM_BYTES, release: () => this.give(memory) };
   }
 
-  /** Returns memory that is no longer used. */
+  /** Returns a buffer to the pool. */
   give(buffer: Uint8Array): void {
     if (buffer.length !== BUFFER_BYTES) return;
     const idle = this.#idle, nowMs = this.#clock.nowMs();
-    // After a burst, a few reads at a time would keep 22 MiB.
+    // Drop unused buffers. Otherwise the pool would retain 22 MiB after a burst.
     while (idle.length > 0 && nowMs - idle[0]!.sinceMs >= UNUSED_MS_MAX) idle.shift();
     if (idle.length < IDLE_BUFFERS_MAX) idle.push({ buffer, sinceMs: nowMs });
   }
@@ -106,11 +106,10 @@ function laneOf(count: number): keyof typeof READ_MS {
 }
 
 /**
- * Whether a response may keep the buffer that its bytes were read into. Reads load whole frames, so a few messages can lie
- * in a buffer for many. ⛔ Otherwise thousands of clients that read nothing
- * would hold a whole buffer each, for a few messages.
+ * Whether a response may hold on to its read buffer instead of copying the bytes. Reads load complete frames, so a few
+ * messages can occupy a large buffer. ⛔ Without this check, thousands of stalled clients could each pin a full buffer.
  *
- * @param reservedBytes What the response has taken from a budget and not used yet.
+ * @param reservedBytes The unused part of the response's memory reservation.
  */
 export function mayKeepBuffer(
   { buffer, length }: Pick<Uint8Array, "buffer" | "length">,

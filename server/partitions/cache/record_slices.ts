@@ -1,5 +1,5 @@
 /**
- * Cuts the records that a reader wants out of a cached range.
+ * Slices the requested records out of a cached range.
  *
  * @module
  */
@@ -8,18 +8,18 @@ import { type ReadLimits, type ReadResult, RecordReader } from "../../../storage
 import { assertLocal } from "../../../world/mod.ts";
 import type { Entries } from "../../replication/mod.ts";
 
-/** Packed records without control records, and their offset. */
+/** Encoded log records, excluding control records, and their base offset. */
 export interface LocatedMessages extends Entries {
-  /** Offset of the first message: before the requested one if that is inside a record. */
+  /** Offset of the first message. It precedes the requested offset if that lies inside a batch. */
   firstOffset: number;
 }
 
-/** Committed messages of a segment. A read returns whole records: at least one, otherwise within the limits. */
+/** A request for committed messages of a segment. A read returns complete records, and at least one. */
 export interface RequestedMessages {
-  /** Offset of the first message, counted from the segment's beginning. */
+  /** Offset of the first message, relative to the segment's base offset. */
   offset: number;
   count: number;
-  /** Bytes of packed records. */
+  /** Maximum size of the encoded records. */
   maxBytes: number;
 }
 
@@ -29,7 +29,7 @@ export interface SegmentLocation {
   readonly at: number;
 }
 
-/** Returns a view of the wanted entries. `entries` has their first offset. */
+/** Returns a view of the requested messages. The input must contain the requested offset. */
 export function sliceMessages(
   { bytes, count, firstOffset }: LocatedMessages,
   wanted: RequestedMessages,
@@ -43,7 +43,7 @@ export function sliceMessages(
   return { bytes: slice.bytes, count: slice.entryCount, firstOffset: slice.firstOffset };
 }
 
-/** A view of the records from the one with the place on: at least that one, otherwise within the limits. */
+/** Returns a view that starts with the record at the location. Only that first record may exceed the limits. */
 export function sliceRecords(
   { bytes, firstOffset, firstPosition }: Pick<
     ReadResult,
@@ -68,7 +68,7 @@ export function sliceRecords(
     count += reader.positions;
     entryCount += reader.offsets;
   }
-  assertLocal(count > 0, "a read begins inside the segment");
+  assertLocal(count > 0, "a read must start inside the segment");
   const place = { firstPosition, firstOffset, isContinued: false };
   return { bytes: bytes.subarray(startAt, endAt), count, entryCount, ...place };
 }

@@ -1,5 +1,5 @@
 /**
- * The transactions that were aborted in a segment, from any of its replicas or the bucket. The read cache keeps the lists.
+ * Loads a segment's list of aborted transactions from a replica or the bucket, through the read cache.
  *
  * @module
  */
@@ -23,10 +23,10 @@ import type { RangeKind } from "../cache/mod.ts";
 import type { Patience } from "../routing/messages.ts";
 import type { Routes } from "../routing/routes.ts";
 
-/** Memory of one range, in bytes. */
+/** Memory used by one aborted range, in bytes. */
 const RANGE_BYTES = 84;
 
-/** Reads lists of a replica. */
+/** Reads abort lists from a replica. */
 export const ABORTS_RPC = defineService("partitions", {
   aborts: rpc<SegmentTarget & AbortListQuery, AbortList>({
     request: binary(
@@ -43,24 +43,24 @@ export function serveAborts(routes: Routes): Endpoints {
   });
 }
 
-/** A segment, and up to where its aborts are wanted. */
+/** A segment, and the position up to which its aborted transactions are needed. */
 export interface AbortSource extends SegmentTarget, Omit<AbortListQuery, "knownBefore">, Patience {
   readonly replicas: readonly number[];
-  /** Its entry, if it is sealed: see `StoredLogs`. */
+  /** The segment's metadata, if it is sealed. See `StoredLogs`. */
   readonly known?: SegmentInfo;
 }
 
-/** What was aborted in one segment, as far as it was read. */
+/** The aborted transactions of one segment that have been loaded so far. */
 class SegmentAborts {
-  /** In the order of their markers. */
+  /** Ordered by the offset of the abort marker. */
   readonly ranges: AbortedRange[] = [];
-  /** All lists before this position were read. */
+  /** All abort lists before this position have been loaded. */
   knownBefore = 0;
   reading: Promise<void> | null = null;
-  /** Offsets of the longest range. */
+  /** Length of the longest range, in offsets. */
   #spanMax = 0;
 
-  /** Adds those that are new. */
+  /** Adds ranges, skipping duplicates. */
   add(ranges: readonly AbortedRange[]): void {
     for (const range of ranges) {
       if (range.last <= (this.ranges.at(-1)?.last ?? -1)) continue;
@@ -69,7 +69,7 @@ class SegmentAborts {
     }
   }
 
-  /** Those with an offset in `[start, end)`. */
+  /** Returns the ranges that overlap `[start, end)`. */
   within(start: number, end: number): AbortedRange[] {
     const { ranges } = this;
     const from = bisect(ranges.length, (at) => ranges[at]!.last < start);
@@ -87,9 +87,9 @@ const ABORT_LISTS: RangeKind<SegmentAborts> = {
 };
 
 /**
- * Returns the aborted ranges of a segment that have an offset in `[start, end)`.
+ * Returns the segment's aborted ranges that overlap `[start, end)`.
  *
- * @throws {UnavailableError} if no replica can be read now.
+ * @throws {UnavailableError} if no replica is readable.
  */
 export async function findAborts(
   routes: Routes,
@@ -97,7 +97,7 @@ export async function findAborts(
   { end, start }: { start: number; end: number },
 ): Promise<AbortedRange[]> {
   const { cache } = routes;
-  // A sealed segment is read anew: a seal that has lost entries may have lost aborts.
+  // Reload the list once the segment is sealed, because a seal with data loss may have lost abort markers.
   const key = `${source.partition}/${source.segment} ${source.isLength}`;
   const found = cache.find(ABORT_LISTS, key), known = found?.value ?? new SegmentAborts();
   const cached = found ?? cache.put(ABORT_LISTS, { key, value: known, priority: "blocking" });
@@ -107,7 +107,7 @@ export async function findAborts(
       known.reading = null;
       if (cached !== null) cache.resize(cached);
     });
-    // The bucket may need hundreds of requests, one after the other. They go on without this reader.
+    // Loading from the bucket may take hundreds of sequential requests. They continue in the background.
     const isLeft = source.isNonBlocking && source.replicas.length === 0 &&
       await Promise.race([reading, routes.nextTurn().then(() => true)]);
     if (isLeft) throw new WouldBlockError(reading.catch(() => {}));
@@ -129,20 +129,20 @@ async function readNew(routes: Routes, source: AbortSource, known: SegmentAborts
   known.knownBefore = source.position + 1;
 }
 
-/** Asks this node's replica first, then those of connected nodes, and the bucket last. */
+/** Tries the local replica, then the other replicas with connected nodes first, and finally the bucket. */
 async function readAnywhere(
   routes: Routes,
   wanted: AbortSource & AbortListQuery,
 ): Promise<AbortList> {
   const { nodeId, peers, segments } = routes, partition = routes.partitionNow(wanted.partition);
   const info = partition && segmentOf(partition, wanted.segment);
-  // Otherwise clients would retry, and never learn why.
+  // Use a non-retriable error. Otherwise clients would retry forever without seeing the cause.
   if (info !== undefined && isHole(info)) {
     throw new RemoteCorruptionError(
-      `segment ${info.number} of ${wanted.partition} knew which transactions before it were aborted, and the backup from ` +
-        `which the cluster was restored lacked it. Go on at offset ${
+      `segment ${info.number} of ${wanted.partition} was missing from the restored backup, so the outcome of ` +
+        `earlier transactions is unknown: seek to offset ${
           info.baseOffset + info.count!
-        }, or read uncommitted messages`,
+        }, or use read_uncommitted`,
     );
   }
   const rank = (node: number) => node === nodeId ? 0 : peers.isConnected(node) ? 1 : 2;
@@ -162,7 +162,7 @@ async function readAnywhere(
     }
   }
   throw new UnavailableError(
-    `segment ${wanted.segment} of ${wanted.partition} knows which transactions were aborted, and can't be ` +
-      `read now: ${(failure as Error).message}`,
+    `failed to read the aborted transactions in segment ${wanted.segment} of ${wanted.partition}: ` +
+      (failure as Error).message,
   );
 }

@@ -1,5 +1,5 @@
 /**
- * Hides the messages of aborted transactions from readers of committed messages.
+ * Filters the messages of aborted transactions for `read_committed` consumers.
  *
  * @module
  */
@@ -15,10 +15,10 @@ import type { PartitionView } from "../routing/watermarks.ts";
 import type { Routes } from "../routing/routes.ts";
 
 /**
- * Turns the batches of aborted transactions into blanks. Returns nothing if there is nothing to wait for, as mostly.
+ * Replaces aborted batches with gap records. Returns `undefined` in the common case that no lookup is needed.
  *
- * @param records They lie before the view's last stable offset. Their offset is in the partition. ⛔ Their bytes are changed.
- * @throws {UnavailableError} as a rejection.
+ * @param records Records below the view's last stable offset, with partition offsets. ⛔ They are modified in place.
+ * @throws {UnavailableError} asynchronously, if an abort list can't be read.
  */
 export function filterAborted(
   routes: Routes,
@@ -51,7 +51,7 @@ async function filterSome(
     }
   }
   if (byProducer.size === 0) return;
-  // Each producer's next range is its last.
+  // Reverse the lists, so that `pop()` removes each producer's oldest range.
   for (const ranges of byProducer.values()) ranges.reverse();
   const reader = new RecordReader(records.bytes);
   for (let offset = offsets.start; reader.next(); offset += reader.offsets) {
@@ -62,7 +62,7 @@ async function filterSome(
   }
 }
 
-/** The segments that may have aborted some of these offsets, in order. ⛔ A transaction may end in any later segment. */
+/** Returns the segments that may have abort markers for these offsets. ⛔ A marker can be in any later segment. */
 async function sourcesOf(
   routes: Routes,
   view: PartitionView,
@@ -78,7 +78,7 @@ async function sourcesOf(
     const found = info !== undefined && !isFolded
       ? [info]
       : await foldedSourcesOf(routes, view, { ...aborted[at]!, start, end });
-    // ⛔ After compaction its length is that of another log.
+    // ⛔ Compaction replaces the log, so its length no longer locates the abort list.
     if (found === null || found.some(({ generation }) => generation > 0)) {
       throw new UnavailableError(`segment ${segment} of ${name} was deleted during the read`);
     }
@@ -102,14 +102,14 @@ async function sourcesOf(
   return sources;
 }
 
-/** The folded segments that an item of the view's `aborted` stands for. `null`: some are no longer in a manifest. */
+/** Resolves an item of `view.aborted` to its folded segments. Returns `null` if some are no longer folded. */
 async function foldedSourcesOf(
   { segments }: Routes,
   { isNonBlocking, partition }: PartitionView,
   { end, endOffset, isFolded, segment, start }: AbortedIn & { start: number; end: number },
 ): Promise<SegmentInfo[] | null> {
   const range = foldedRangeOf(partition, segment);
-  // ⛔ F5. The range may have been unfolded since the view was taken, and only its beginning folded again.
+  // ⛔ F5: since the view was taken, the range may have been unfolded and only partly folded again.
   if (range === undefined || range.baseOffset + range.count! < endOffset) return null;
   const listed = await mustReadManifest(segments.manifests, { partition, range }, {
     isNonBlocking,
@@ -118,7 +118,7 @@ async function foldedSourcesOf(
     const found = listed.withNumber(segment);
     return found === undefined ? null : [found];
   }
-  // A later fold may have added segments, for which the view has other items.
+  // A later fold may have added segments that other items of the view cover.
   return listed.aborting({ start, end })
     .filter(({ baseOffset, number }) => number >= segment && baseOffset < endOffset);
 }

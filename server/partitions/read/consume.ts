@@ -18,10 +18,10 @@ import { ifLeading, type Routes } from "../routing/routes.ts";
 
 const NO_ENTRIES: ConsumedEntries = { bytes: new Uint8Array(0), count: 0, isExhausted: true };
 
-/** The most bytes of entries that a reply to another node holds, besides its other fields. */
+/** Maximum size of the messages in a consume response to another node, in bytes. */
 export const CONSUMED_BYTES_MAX: number = MAX_BODY_BYTES - 16;
 
-/** The response is `null` if the node doesn't lead the segment, or it is closed. */
+/** The response is `null` if the node is not the leader or the segment is closed. */
 export const CONSUME_RPC = defineService("partitions", {
   consume: rpc<ConsumeRequest, ConsumedEntries | null>({
     request: binary(struct({ partition: string, segment: u32, count: u32, isUnconfirmed: bool })),
@@ -36,7 +36,10 @@ export function serveConsume(routes: Routes): Endpoints {
   });
 }
 
-/** Consumes up to `count` entries from the shared cursor, which the leader of the open segment owns. If the reply was full, there are fewer, and `isExhausted` is false. */
+/**
+ * Consumes up to `count` messages from the partition's shared cursor. If the response size limit cuts the result short,
+ * `isExhausted` is false.
+ */
 export function routeConsume(
   routes: Routes,
   partition: string,
@@ -55,8 +58,8 @@ export function routeConsume(
 }
 
 /**
- * Consumes from the first of the partitions that has entries. If none seems to have any, one question confirms that for all
- * of them: their segments are still open after its answer. So no partition waits for the question about another one.
+ * Consumes from the first partition that has messages. If all appear empty, one leadership check confirms this for all
+ * of them, by showing that their segments are still open. This avoids a sequential check per partition.
  */
 export async function routeConsumeAny(
   routes: Routes,
@@ -83,10 +86,10 @@ export async function routeConsumeAny(
 }
 
 /**
- * Consumes from a shared cursor that this node owns, for its own clients or for another node.
+ * Consumes from a shared cursor that this node owns, for a local client or another node.
  *
  * @param bytesMax See `SharedCursor.consume`.
- * @throws {NotLeaderError | SegmentClosedError | TooLargeError} Nothing was taken.
+ * @throws {NotLeaderError | SegmentClosedError | TooLargeError} if nothing was consumed.
  */
 export function consumeHere(
   routes: Routes,

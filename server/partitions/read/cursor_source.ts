@@ -1,6 +1,6 @@
 /**
- * Reads a partition's values for its shared cursor. A `GET` takes one message, so this reads ahead, decompresses each batch
- * once, and keeps the rest in the read cache.
+ * Reads a partition's values for its shared cursor. A `GET` consumes a single message, so this module reads ahead,
+ * decompresses each batch once, and stores the remainder in the read cache.
  *
  * @module
  */
@@ -14,34 +14,34 @@ import type { Routes } from "../routing/routes.ts";
 import { lastStableOffsetOf, viewOf } from "../routing/watermarks.ts";
 import { fetchPastHoles } from "./fetch_past_holes.ts";
 
-/** Limit of one fetch, in bytes. */
+/** Maximum size of one fetch, in bytes. */
 const READ_AHEAD_BYTES = 256 * 1024;
-/** Maximum size of the values of one fetch, in bytes. Only compressed batches have more than was fetched. */
+/** Maximum decompressed size of the values from one fetch, in bytes. */
 const VALUE_BYTES_MAX = 4 * 1024 * 1024;
 
-/** Values that were read ahead, and not returned yet. */
+/** Values that have been read ahead but not yet returned. */
 interface Chunk {
-  /** Packed entries. */
+  /** The encoded values. */
   bytes: Uint8Array;
-  /** Offset in the partition of the first one. */
+  /** Partition offset of the first value. */
   nextOffset: number;
   left: number;
 }
 
-/** By their cursor's source. */
+/** Keyed by {@link CursorSource}. */
 const CURSOR_VALUES: RangeKind<Chunk> = {
   isRemote: false,
   expiryMs: 60_000,
   sizeOf: ({ bytes }) => bytes.buffer.byteLength,
 };
 
-/** The source of one `SharedCursor`, which makes one read at a time, mostly in order. */
+/** Supplies values to one `SharedCursor`, which issues one read at a time, usually sequentially. */
 export class CursorSource implements MessageSource {
   readonly #routes: Routes;
   readonly #partition: string;
-  /** What is left of the last fetch; `null`: nothing. */
+  /** The remainder of the last fetch, or `null`. */
   #rest: CachedRange<Chunk> | null = null;
-  /** Maximum number of messages to read ahead. It starts again at 1 after an eviction: thousands of cursors can't all keep theirs. */
+  /** Read-ahead limit in messages. Reset to 1 after an eviction, as the cache can't serve thousands of cursors. */
   #aheadMax = Infinity;
 
   constructor(routes: Routes, partition: string) {
@@ -74,8 +74,8 @@ export class CursorSource implements MessageSource {
 
   async #loadValues(offset: number, count: number): Promise<Chunk> {
     const records = await this.#loadRecords(offset, count);
-    const { unpacking } = this.#routes;
-    const limits = { count: Infinity, maxBytes: VALUE_BYTES_MAX, unpacking };
+    const { decompression } = this.#routes;
+    const limits = { count: Infinity, maxBytes: VALUE_BYTES_MAX, decompression };
     for (let from = offset;;) {
       const { bytes, count, firstOffset, mustWait } = encodeValues(records, {
         ...limits,
@@ -83,7 +83,7 @@ export class CursorSource implements MessageSource {
       });
       if (!mustWait) return { bytes, nextOffset: firstOffset, left: count };
       from = firstOffset;
-      await unpacking.next();
+      await decompression.next();
     }
   }
 
@@ -91,20 +91,20 @@ export class CursorSource implements MessageSource {
     const routes = this.#routes, partition = this.#partition;
     const view = viewOf(routes, await routes.mustFindPartition(partition));
     const count = Math.min(countMax, lastStableOffsetOf(view) - offset);
-    // The cursor is in the node, so no client can move it past a hole.
+    // Skip holes, because a client has no way to seek the shared cursor past one.
     const found = count > 0 &&
       await fetchPastHoles(routes, partition, { offset, count, maxBytes: READ_AHEAD_BYTES });
     if (!found || found.count === 0) {
       throw new NotLeaderError(`this node no longer leads ${partition}`);
     }
-    // The values stay for a while, so they get memory of their own size.
+    // Copy the bytes, so that cached values don't pin a large read buffer.
     const bytes = found.bytes.slice();
     found.release?.();
     return { bytes, firstOffset: found.firstOffset! };
   }
 }
 
-/** Takes values from the beginning of a chunk. */
+/** Removes values from the start of a chunk, and returns them. */
 function handOut(chunk: Chunk, limits: { count: number; maxBytes: number }): SourceValues {
   const { bytes, nextOffset: firstOffset } = chunk;
   const reader = new RecordReader(bytes);

@@ -1,6 +1,6 @@
 /**
- * Asks the leaders of many partitions where these end, and where their shared cursors are, with one call for each node. A
- * report may be wrong by what is appended meanwhile. (`findHighWatermark` asks for one partition, until it is certain.)
+ * Queries the high watermarks and shared cursors of many partitions, with one RPC per leader. The results may be stale.
+ * Use `findHighWatermark()` for a confirmed value for a single partition.
  *
  * @module
  */
@@ -11,26 +11,26 @@ import { type TransactionSummary, transactionSummary } from "../../replication/m
 import { binary, defineService, type Endpoints, rpc, serve } from "../../rpc/mod.ts";
 import type { Routes } from "../routing/routes.ts";
 
-/** Partitions in one call. */
+/** Maximum number of partitions per RPC. */
 const PARTITIONS_MAX = 10_000;
-/** A report doesn't wait longer for a node, milliseconds. */
+/** RPC timeout, in milliseconds. */
 const TIMEOUT_MS = 2000;
 
-/** What a leader tells of a partition. */
+/** A partition's offsets as reported by its leader. */
 export interface PartitionEnd {
-  /** The offset of the next message to come. */
+  /** The high watermark. */
   readonly next: number;
-  /** The offset of its shared cursor. */
+  /** The offset of the shared cursor. */
   readonly cursor: number;
-  /** The number of its open segment. */
+  /** The number of the open segment. */
   readonly segment: number;
-  /** What is undecided and aborted at `next`. */
+  /** The transaction state at the high watermark. */
   readonly transactions: TransactionSummary;
-  /** Whether the leader has a lease, and has not closed the segment. */
+  /** Whether the leader holds a lease and the segment is not closed. */
   readonly mayBeEnd: boolean;
 }
 
-/** Names partitions. The answer for one is `null` if the node doesn't lead it. */
+/** The request lists partition names. A partition's result is `null` if the node is not its leader. */
 export const END_OFFSETS_RPC = defineService("partitions", {
   partitionEndOffsets: rpc<readonly string[], (PartitionEnd | null)[]>({
     request: binary(list(string)),
@@ -58,7 +58,7 @@ export function serveEndOffsets(routes: Routes): Endpoints {
   });
 }
 
-/** Where the partitions end. Those whose leader doesn't answer are missing. */
+/** Returns the end offsets by partition. Partitions whose leader doesn't respond are omitted. */
 export async function findEndOffsets(
   routes: Routes,
   partitions: Iterable<string>,
@@ -77,14 +77,14 @@ export async function findEndOffsets(
         : await END_OFFSETS_RPC.partitionEndOffsets.call(routes.peers, leader!, some).catch(() =>
           null
         );
-      if (found === null) return; // it doesn't answer the next call, either
+      if (found === null) return; // further calls to this leader would fail too
       for (const [i, end] of found.entries()) if (end !== null) ends.set(some[i]!, end);
     }
   }));
   return ends;
 }
 
-/** Answers for the partitions that this node leads. */
+/** Returns the end offsets of the partitions that this node leads, and `null` for the others. */
 export function localEndOffsets(routes: Routes, names: readonly string[]): (PartitionEnd | null)[] {
   return names.map((name) => {
     const known = routes.partitionNow(name);

@@ -1,9 +1,9 @@
 /**
- * Fetches committed entries by offset, at any node. This is the top of the read path (`mod.ts`).
+ * Fetches committed messages by offset, on any node. This is the entry point of the read path (see `mod.ts`).
  *
- * A sealed segment is read from any source that has it. The open segment is read from the local replica as far as this node
- * knows the high watermark, and otherwise at the leader. Unless a reader asks for all messages, it gets none from the last
- * stable offset on, and none of an aborted transaction.
+ * A sealed segment is read from any source that has it. The open segment is read from the local replica up to the
+ * locally known high watermark, and otherwise from the leader. By default, a fetch stops at the last stable offset and
+ * filters aborted transactions (`read_committed`).
  *
  * @module
  */
@@ -42,11 +42,11 @@ import { readLocalReplica, readSegment } from "./segment_reads.ts";
 
 const NO_BYTES = new Uint8Array(0);
 
-/** `"stale"`: the segment was sealed or rewritten during the read. The fetch starts again with the new metadata. */
+/** `"stale"` means that the segment was sealed or compacted during the read, so the fetch must be retried. */
 type SegmentResult = OpenSegmentRecords | "stale";
 
 /**
- * Returns entries from an offset on, as many as one segment and the limits allow; none at the partition's end.
+ * Returns messages from one segment, starting at the given offset. The result is empty at the end of the partition.
  *
  * @throws {OffsetOutOfRangeError | TopicRecreatedError | UnknownTopicError | UnavailableError}
  */
@@ -59,8 +59,8 @@ export function fetchPartition(
 }
 
 /**
- * Most fetches are at the leader, for entries that it has just committed. This serves them in fewer steps. `null`: the
- * fetch needs {@link retryWhileStale}, which also works without this.
+ * Fast path for the most common fetch, which reads recently committed messages on the leader. Returns `null` if it
+ * doesn't apply. This is only an optimization: {@link retryWhileStale} handles every case.
  */
 function tryFastPath(
   routes: Routes,
@@ -109,13 +109,13 @@ async function retryWhileStale(
       const found = await readVisible(routes, known, spec);
       if (found !== "stale") return { ...found, ...place };
     } catch (error) {
-      // If the partition was deleted during the fetch, the next round reports that.
+      // If the partition was deleted during the fetch, the next iteration reports it.
       if (routes.partitionNow(partition)?.topicEpoch === known.topicEpoch) throw error;
     }
   }
 }
 
-/** Reads the segment that has the offset, and hides aborted transactions. */
+/** Reads the segment that contains the offset, and filters aborted transactions. */
 async function readVisible(
   routes: Routes,
   known: PartitionInfo,
@@ -142,7 +142,7 @@ async function readVisible(
     if (hidden !== undefined) await hidden;
   } catch (error) {
     found.release?.();
-    // The segment that knows of the aborts may have been trimmed or compacted.
+    // The segment with the abort list may have been deleted or compacted.
     const now = routes.partitionNow(known.name);
     if (now?.aborted !== view.aborted || openSegmentOf(now) !== view.open) return "stale";
     throw error;
@@ -150,7 +150,7 @@ async function readVisible(
   return { ...found, leaderEpoch: segment.number, lastStableOffset: lastStableOffsetOf(found) };
 }
 
-/** Returns `null` if the read of the manifest has failed, and the range has changed meanwhile. */
+/** Finds the segment in a folded range. Returns `null` if the manifest read failed and the range has since changed. */
 async function foldedSegmentAt(
   routes: Routes,
   folded: { partition: PartitionInfo; range: FoldedRange },
@@ -165,8 +165,8 @@ async function foldedSegmentAt(
 }
 
 /**
- * Reads the local replica, or else asks the leader. ⛔ At and after the high watermark that this node knows, it always asks
- * the leader. For a consumer in this zone it asks only for the offsets, and waits for the local replica.
+ * Reads the local replica, or else the leader. ⛔ Offsets at or above the locally known high watermark always need the
+ * leader. For a consumer in this zone, it requests only the watermarks and then waits for the local replica.
  */
 async function readOpenSegment(
   routes: Routes,
@@ -191,7 +191,7 @@ async function readOpenSegment(
   return inPartition(entries, segment, view);
 }
 
-/** A transaction that was open at the last seal may have ended since. So from its first offset on, this asks the leader. */
+/** Reads a sealed segment. Beyond the known last stable offset, it asks the leader whether that has advanced. */
 async function readSealedSegment(
   routes: Routes,
   view: PartitionView,
@@ -216,14 +216,14 @@ async function readSealedSegment(
   } catch (error) {
     if (error instanceof WouldBlockError) throw error;
     if (await routes.isReplaced(partition, segment)) return "stale";
-    // If the entry was trimmed during the read, report that instead.
+    // If the offset was deleted during the read, report that instead.
     const now = routes.partitionNow(partition.name);
     if (now !== undefined) mustBePossible(now, offset);
     throw error;
   }
 }
 
-/** ⛔ The request ends at the high watermark or the last stable offset. A recovery may truncate what a replica has after it. */
+/** ⛔ Limits a request to the high watermark or last stable offset. A recovery may truncate uncommitted records. */
 function boundedRequest(
   view: PartitionView,
   { baseOffset, count, generation, number }: SegmentInfo,
@@ -241,7 +241,7 @@ function boundedRequest(
   };
 }
 
-/** Gives entries of a segment their offset in the partition, and the watermarks up to which they were read. */
+/** Converts a segment-relative result to partition offsets, and attaches the watermarks that bounded the read. */
 function inPartition(
   entries: LocatedMessages,
   segment: SegmentInfo,
@@ -251,27 +251,27 @@ function inPartition(
   return { ...entries, firstOffset, highWatermark, transactions };
 }
 
-/** Whether the reader is in this node's zone, and this node has a replica of the segment. */
+/** Whether the consumer is in this node's zone, and this node has a replica of the segment. */
 function isInZone({ nodeId }: Routes, segment: SegmentInfo, spec: FetchSpec): boolean {
   return spec.isZoneLocal === true && segment.replicas.includes(nodeId);
 }
 
-/** Refuses an offset that was trimmed, or that no partition reaches: other nodes can't even be asked for that. */
+/** Rejects an offset that is below the log start offset, or too large to encode in an RPC. */
 function mustBePossible(partition: PartitionInfo, offset: number): void {
   if (offset > Number.MAX_SAFE_INTEGER) {
-    throw new OffsetOutOfRangeError(`${offset} is beyond the end of ${partition.name}`);
+    throw new OffsetOutOfRangeError(`offset ${offset} is beyond the end of ${partition.name}`);
   }
   const first = logStartOffsetOf(partition);
   if (offset >= first) return;
   throw new OffsetOutOfRangeError(
-    `${offset} is before ${first}, which is the first that is left in ${partition.name}`,
+    `offset ${offset} is below the log start offset ${first} of ${partition.name}`,
   );
 }
 
 /**
- * Says that a partition ends at `offset`, as far as this node knows, if it leads it. `null`: `fetchPartition` knows more. A
- * consumer asks for all its partitions, again and again, and most of them have nothing new. ⛔ Tell it so only if this was
- * called after the answer to an `LeadershipCheck`.
+ * Returns an empty result if this node leads the partition and `offset` is its end. Otherwise returns `null`, and the
+ * caller must use `fetchPartition()`. This is a fast path for consumers that poll many idle partitions.
+ * ⛔ Send the result to a client only if it was obtained after a `LeadershipCheck` completed.
  */
 export function emptyFetchFrom(
   routes: Routes,
@@ -297,7 +297,7 @@ export function emptyFetchFrom(
   );
 }
 
-/** Says that a partition has nothing for a reader at `offset`, as far as the view tells. `null`: the offset was trimmed. */
+/** Builds an empty result at `offset` from the view. Returns `null` if the offset is below the log start offset. */
 export function emptyFetchAt(
   routes: Routes,
   view: PartitionView,

@@ -1,8 +1,8 @@
 /**
- * Reads past the holes that a restore has left (`metadata/stored.ts`).
+ * Reads past the holes left by a restore (see `metadata/stored.ts`).
  *
- * A client's fetch fails at a hole, and the client decides where to continue. Queues, tables and `GET` keep their position
- * in the node, where no client can move it. So they read here. `check` reports the hole.
+ * A client's fetch fails at a hole, and the client decides where to resume. Queues, key lookups and `GET` track their
+ * position on the server, where a client can't seek, so they use this module. The `check` command reports the hole.
  *
  * @module
  */
@@ -23,13 +23,13 @@ export interface OffsetRange {
 
 /** The result of {@link fetchPastHoles}. */
 export interface EntriesAndLoss extends FetchedMessages {
-  /** Offsets whose messages are lost. They are blanks in `bytes`. */
+  /** The offsets of lost messages. They appear as gap records in `bytes`. */
   readonly lost?: readonly OffsetRange[];
 }
 
 /**
- * Like `fetchPartition`, but returns lost messages as blanks. A message is lost if it is in a hole, or if only a hole knew
- * whether its transaction was aborted.
+ * Like `fetchPartition()`, but returns gap records for lost messages. A message is lost if it is in a hole, or if the
+ * outcome of its transaction is recorded only in a hole.
  */
 export function fetchPastHoles(
   routes: Routes,
@@ -37,11 +37,11 @@ export function fetchPastHoles(
   spec: FetchSpec,
 ): Promise<EntriesAndLoss> {
   const read = () => fetchPartition(routes, partition, spec);
-  return routes.unpacking.readInTurn(read).catch(async (error) => {
+  return routes.decompression.readInTurn(read).catch(async (error) => {
     const known = errorCodeOf(error) === "corrupt" ? routes.partitionNow(partition) : undefined;
     if (known === undefined) throw error;
     const { offset } = spec, segment = segmentAt(known, offset);
-    // Only metadata can declare a hole. A corrupt replica may be repaired, so its messages are not skipped.
+    // Skip only holes that are recorded in metadata. A corrupt replica may still be repaired.
     if (isHole(segment)) return blankUntil(offset, segment.baseOffset + segment.count!);
     const unknownFrom = firstUnknownOutcome(known, offset);
     if (unknownFrom === Infinity || spec.isUncommitted) throw error;
@@ -63,7 +63,7 @@ function blankUntil(first: number, holeEnd: number): EntriesAndLoss {
   return { bytes: builder.bytes, count, firstOffset: first, lost: [{ first, end: first + count }] };
 }
 
-/** The first offset of the oldest transaction that a hole after `offset` has aborted; `Infinity`: there is none. */
+/** Returns the first offset of the oldest transaction that was aborted in a hole after `offset`, or `Infinity`. */
 function firstUnknownOutcome(partition: PartitionInfo, offset: number): number {
   return partition.aborted.reduce((first, { abortedFrom, endOffset, segment }) => {
     const info = endOffset > offset ? segmentOf(partition, segment) : undefined;
@@ -71,7 +71,7 @@ function firstUnknownOutcome(partition: PartitionInfo, offset: number): number {
   }, Infinity);
 }
 
-/** ⛔ Each of these transactions may have been aborted, so none is delivered. */
+/** ⛔ Drops all transactional batches, because any of them may have been aborted. */
 function withoutTransactions(found: FetchedMessages): EntriesAndLoss {
   const lost: OffsetRange[] = [];
   const reader = new RecordReader(found.bytes);

@@ -1,5 +1,5 @@
 /**
- * The request and the result of a fetch.
+ * The parameters and the result of a fetch.
  *
  * @module
  */
@@ -7,31 +7,31 @@
 import type { Entries } from "../../replication/mod.ts";
 import type { Isolation, Patience } from "../routing/messages.ts";
 
-/** What to fetch. At least one record is returned if there is one, even if it exceeds `count` or `maxBytes`. */
+/** Fetch parameters. The first record is returned even if it exceeds `count` or `maxBytes`. */
 export interface FetchSpec extends Isolation, Patience {
   offset: number;
-  /** 0: only say where the partition begins and ends, as far as this node knows. */
+  /** Maximum number of messages. 0 returns only the locally known start and end offsets. */
   count: number;
-  /** Bytes of packed records. */
+  /** Maximum size of the encoded records. */
   maxBytes: number;
-  /** Id of the partition that the offset belongs to; `null`: of the present partition of that name. */
+  /** The expected topic id. `null` accepts the current topic with that name. */
   topicId?: string | null;
-  /** The reader is in this node's zone. The node waits for its own replica, and asks the leader only for offsets. */
+  /** Whether the consumer is in this node's zone. If so, the fetch waits for the local replica to catch up. */
   isZoneLocal?: boolean;
 }
 
-/** The result of a fetch: records as they are stored, without control records. Hidden batches are blanks. */
+/** The result of a fetch: records in their stored format, without control records. Filtered batches are gap records. */
 export interface FetchedMessages extends Entries {
-  /** Offset of the first message in `bytes`: before the requested one if that lies inside a record. */
+  /** Offset of the first message in `bytes`. It precedes the requested offset if that lies inside a batch. */
   firstOffset?: number;
-  /** Number of the segment that the entries are in. */
+  /** Number of the segment that contains the messages. */
   leaderEpoch?: number;
-  /** The offset after the last message that is known here to be committed. */
+  /** The high watermark as known to this node. */
   highWatermark?: number;
-  /** The offset of the first message that may be undecided, or `highWatermark`. */
+  /** The first offset of the oldest open transaction, or `highWatermark` if there is none. */
   lastStableOffset?: number;
-  /** The first offset that is left in the partition. */
+  /** The log start offset. */
   startOffset?: number;
-  /** Id of the topic; missing if a wait found nothing. */
+  /** The topic id. Absent if a long poll found no data. */
   topicId?: string;
 }

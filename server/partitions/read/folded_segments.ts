@@ -1,5 +1,5 @@
 /**
- * Finds the segments of folded ranges for readers (`metadata/folds.ts`).
+ * Resolves folded ranges to their segments for the read path (see `metadata/folds.ts`).
  *
  * @module
  */
@@ -9,10 +9,10 @@ import { mustReadManifest } from "../../replication/mod.ts";
 import type { Routes } from "../routing/routes.ts";
 
 /**
- * Returns the segments that an entry of the partition stands for.
+ * Returns the segments that an entry of `PartitionInfo.segments` represents.
  *
- * @param wanted.sinceMs Of a range, only those that may have this timestamp or a later one. Default: all.
- * @throws {UnavailableError} if it is a folded range, and its manifest can't be read.
+ * @param wanted.sinceMs For a range, skips segments whose timestamps are all earlier. Default: skips none.
+ * @throws {UnavailableError} if the manifest of a folded range can't be read.
  */
 export async function segmentsIn(
   { segments }: Pick<Routes, "segments">,

@@ -1,8 +1,8 @@
 /**
- * Reads from this node's own replica, for a consumer in this node's zone.
+ * Reads from the local replica for a consumer in the same zone.
  *
- * The leader commits with a majority, so a follower often learns of a commit a moment before it has written the entries.
- * The same holds for a seal. The read waits for the entries, since the other replicas are in other zones.
+ * A commit needs only a majority, so a follower often learns of a commit or a seal shortly before it has written the
+ * messages. The read waits for them, because the other replicas are in other zones.
  *
  * @module
  */
@@ -16,18 +16,18 @@ import type { Patience, ReadRequest } from "../routing/messages.ts";
 import type { Routes } from "../routing/routes.ts";
 import { readLocalReplica } from "./segment_reads.ts";
 
-/** Maximum time that reads wait for a replica that is behind, milliseconds. Then they read from another node. */
+/** Maximum time to wait for a lagging replica before reading from another node, in milliseconds. */
 export const FOLLOWER_LAG_MS_MAX = 1000;
-/** An impatient read waits only for this long, milliseconds. Then its request goes on with the other partitions. */
+/** Maximum wait of a non-blocking read, in milliseconds. Its request then continues with the other partitions. */
 const NON_BLOCKING_LAG_MS_MAX = 4;
-/** Bounds of the pause between two attempts, milliseconds. It grows with the lag. */
+/** Bounds of the retry backoff, in milliseconds. The backoff grows with the lag. */
 const RETRY_MS = { min: 1, max: 50 } as const;
 
 /**
- * Reads the local replica as soon as it has the requested offset. Returns `null` if the replica stays behind, or can't be
- * read.
+ * Reads the local replica as soon as it has the requested offset. Returns `null` if the replica doesn't catch up in time
+ * or can't be read.
  *
- * @throws {WouldBlockError} if the reader is impatient.
+ * @throws {WouldBlockError} if the read is non-blocking and would have to wait.
  */
 export async function awaitLocalReplica(
   routes: Routes,
@@ -39,7 +39,7 @@ export async function awaitLocalReplica(
     try {
       return await readLocalReplica(routes, request);
     } catch (error) {
-      // A log refuses an offset that it has accepted and not written yet as out of range.
+      // A log reports an offset that is appended but not yet written as out of range.
       if (!(error instanceof UnavailableError || error instanceof OutOfRangeError)) return null;
     }
     const localEnd = segment.baseOffset + routes.segments.heldMessageCount(request);

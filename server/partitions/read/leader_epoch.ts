@@ -1,6 +1,6 @@
 /**
- * Checks the leader epochs that clients know, and says where they end. An epoch is a segment, and its number the
- * segment's.
+ * Validates the leader epochs that clients send, and looks up the end offset of an epoch. Each segment is one leader
+ * epoch, identified by the segment number.
  *
  * @module
  */
@@ -17,11 +17,11 @@ import { segmentsIn } from "./folded_segments.ts";
 import type { Routes } from "../routing/routes.ts";
 
 /**
- * Returns nothing if this node knows the epoch, so that most requests wait for nothing. Otherwise it brings its
- * metadata up to date before it refuses one.
+ * Validates a client's leader epoch. Returns `undefined` synchronously in the common case that it is valid. Otherwise it
+ * refreshes metadata before rejecting the epoch.
  *
- * An older epoch is no error: any node takes any request. But one from before the topic was re-created means that the
- * client's offsets belong to the deleted topic.
+ * An old epoch is not an error, because any node can serve any request. The exception is an epoch from before the topic
+ * was re-created, which means that the client's offsets refer to the deleted topic.
  *
  * @throws {FencedLeaderEpochError | UnknownLeaderEpochError | UnknownTopicError}
  */
@@ -37,37 +37,37 @@ export function checkLeaderEpoch(
 }
 
 async function checkNow(routes: Routes, partition: string, leaderEpoch: number): Promise<void> {
-  await routes.refresh(`leader epoch ${leaderEpoch} of ${partition} is not known here`);
+  await routes.refresh(`leader epoch ${leaderEpoch} of ${partition} is unknown on this node`);
   const known = await routes.mustFindPartition(partition);
   if (leaderEpoch < known.topicEpoch) {
     throw new FencedLeaderEpochError(
-      `leader epoch ${leaderEpoch} of ${partition} is from before the topic was created again`,
+      `leader epoch ${leaderEpoch} of ${partition} belongs to a deleted topic of the same name`,
     );
   }
   const { number } = openSegmentOf(known);
   if (leaderEpoch > number) {
     throw new UnknownLeaderEpochError(
-      `leader epoch ${leaderEpoch} of ${partition} is after ${number}, which is the present one`,
+      `leader epoch ${leaderEpoch} of ${partition} is newer than the current epoch ${number}`,
     );
   }
 }
 
-/** Where a leader epoch ends. */
+/** The end offset of a leader epoch. */
 export interface EpochEnd {
   /**
-   * The epoch that was asked for, or the last one before it that has messages or ends a folded range. -1: there was none so
-   * far.
+   * The requested epoch, or the latest earlier one that has messages or ends a folded range. -1 if the requested epoch
+   * doesn't exist yet.
    */
   readonly leaderEpoch: number;
-  /** The offset after its last message; -1 if there was no such epoch so far. */
+  /** The epoch's exclusive end offset, or -1 if the epoch doesn't exist yet. */
   readonly endOffset: number;
 }
 
 /**
- * An epoch ends where the next one begins, and a trimmed one at the first offset that is left. ⛔ Only its leader knows
- * where the open one ends.
+ * Returns the end offset of an epoch. That is the start of the next epoch, or the log start offset for a deleted one.
+ * ⛔ The end of the current epoch must come from the leader.
  *
- * @throws errors like `findHighWatermark`.
+ * @throws the errors of `findHighWatermark()`.
  */
 export async function routeEpochEnd(
   routes: Routes,
@@ -76,30 +76,30 @@ export async function routeEpochEnd(
 ): Promise<EpochEnd> {
   let known = await routes.mustFindPartition(partition);
   if (leaderEpoch > openSegmentOf(known).number) {
-    await routes.refresh(`leader epoch ${leaderEpoch} of ${partition} is not known here`);
+    await routes.refresh(`leader epoch ${leaderEpoch} of ${partition} is unknown on this node`);
     known = await routes.mustFindPartition(partition);
   }
   const open = openSegmentOf(known);
   if (leaderEpoch > open.number) return { leaderEpoch: -1, endOffset: -1 };
   if (leaderEpoch === open.number) {
     const endOffset = await findHighWatermark(routes, partition);
-    // The segment may have been sealed meanwhile: then this is the end of a later one.
+    // If the segment was sealed in the meantime, `endOffset` belongs to a later epoch.
     known = await routes.mustFindPartition(partition);
     if (openSegmentOf(known) !== open) return await routeEpochEnd(routes, partition, leaderEpoch);
     if (endOffset > open.baseOffset) return { leaderEpoch, endOffset };
   }
-  // Metadata has no segments for most epochs without messages.
+  // Most epochs without messages have no segment in metadata.
   const hasMessages = ({ count, number }: SegmentInfo) => number <= leaderEpoch && (count ?? 0) > 0;
   let last: SegmentInfo | undefined;
   for (const entry of known.segments.filter(hasMessages).reverse()) {
-    // An idle consumer asks for the end of a folded range after each new epoch. It must not depend on the bucket.
+    // An idle consumer requests the end of a folded range after each new epoch. Serve that without the bucket.
     last = lastNumberOf(entry) <= leaderEpoch
       ? entry
       : [...await segmentsIn(routes, { partition: known, entry })].findLast(hasMessages);
     if (last !== undefined) break;
   }
   const firstOffset = logStartOffsetOf(known);
-  if (last === undefined) return { leaderEpoch, endOffset: firstOffset }; // all of them are trimmed
+  if (last === undefined) return { leaderEpoch, endOffset: firstOffset }; // all were deleted
   return {
     leaderEpoch: lastNumberOf(last),
     endOffset: Math.max(last.baseOffset + last.count!, firstOffset),

@@ -1,6 +1,6 @@
 /**
- * Reads an open segment at its leader. Only the leader knows the high watermark, so only it can say that there is nothing
- * more, or that an offset is out of range. Offsets count from the partition's beginning here.
+ * Reads an open segment on its leader. Only the leader has the current high watermark, so only it can report the end of
+ * the partition or an offset out of range. Offsets in this module are partition offsets.
  *
  * @module
  */
@@ -25,17 +25,17 @@ import { readSegment } from "./segment_reads.ts";
 
 const NO_BYTES = new Uint8Array(0);
 
-/** A read may wait for records, so `wait/watermark_watcher.ts` serves it. */
+/** Served by `wait/watermark_watcher.ts`, because the read may be a long poll. */
 export const LEADER_READ_RPC = defineService("partitions", {
   readOpen: rpc({ request: binary(readOpenRequest), response: readOpenResponse }),
 });
 
-/** Returns the offset after the partition's last committed entry, as its leader confirms it. */
+/** Returns the partition's high watermark, confirmed by its leader. */
 export async function findHighWatermark(routes: Routes, partition: string): Promise<number> {
   return (await findWatermarks(routes, partition)).highWatermark;
 }
 
-/** Returns the confirmed high watermark, with the transactions that are open or aborted there. */
+/** Returns the confirmed high watermark and the transaction state at that offset. */
 export function findWatermarks(routes: Routes, partition: string): Promise<Watermarks> {
   return routes.callLeader(partition, (open, timeoutMs) => {
     const nothing = { offset: open.baseOffset, count: 0, maxBytes: 0, waitMs: 0 };
@@ -44,7 +44,7 @@ export function findWatermarks(routes: Routes, partition: string): Promise<Water
   }, { isRead: true });
 }
 
-/** Reads the view's open segment at its leader. `"stale"`: it was sealed meanwhile. */
+/** Reads the view's open segment from its leader. Returns `"stale"` if the segment has since been sealed. */
 export function askLeader(
   routes: Routes,
   { open: segment, partition: { name: partition } }: PartitionView,
@@ -71,9 +71,9 @@ async function sendToLeader(
 }
 
 /**
- * Reads an open segment that this node leads, for its own clients or for another node. Returns `null` if it doesn't
- * lead the segment (any more), or can't tell. Committed entries stay committed, so they can be read without a lease.
- * But a majority must confirm the high watermark before the leader reports it.
+ * Reads a segment that this node leads, for a local client or another node. Returns `null` if this node is not the
+ * leader or can't confirm it. Committed messages can be read without a lease, because they stay committed. Reporting the
+ * end of the partition requires confirmation by a majority.
  *
  * @throws {OffsetOutOfRangeError}
  */
@@ -83,7 +83,7 @@ export async function readAsLeader(
 ): Promise<OpenSegmentRecords | null> {
   const led = ledBy(routes, request);
   if (led === null) return null;
-  // Entries that come while it asks are returned without the answer: that may take seconds.
+  // The confirmation may take seconds. If messages arrive in the meantime, return them without waiting for it.
   const isAboutEnd = () => request.count === 0 || request.offset >= leaderEndOffsetOf(led, request);
   if (isAboutEnd()) {
     const isEnd = await led.writer.confirmHighWatermark(isAboutEnd);
@@ -93,10 +93,10 @@ export async function readAsLeader(
 }
 
 /**
- * Reads the leader's log up to the high watermark. A recovery may truncate what it holds after that.
+ * Reads the leader's log up to the high watermark. A recovery may truncate records beyond it.
  *
- * If this node's disk is slow, other replicas may have returned entries already that it has not written yet. Nobody may
- * be told that the partition ends before those.
+ * If the local disk is slow, followers may already have served messages that the leader hasn't written yet. The reported
+ * high watermark must still include them.
  */
 export async function readLeaderSegment(
   routes: Routes,
@@ -107,7 +107,7 @@ export async function readLeaderSegment(
   const { highWatermark, transactions } = led;
   if (offset > highWatermark) {
     throw new OffsetOutOfRangeError(
-      `${offset} is beyond ${highWatermark}, which is the next one to come in ${request.partition}`,
+      `offset ${offset} is beyond the high watermark ${highWatermark} of ${request.partition}`,
     );
   }
   const wanted = Math.min(count, leaderEndOffsetOf(led, request) - offset);
@@ -117,11 +117,11 @@ export async function readLeaderSegment(
   const first = offset - led.baseOffset;
   const readOwnLog = async () => {
     const count = Math.min(wanted, led.readableEndOffset - offset);
-    if (count <= 0) throw new UnavailableError("the entries are on their way to this node's disk");
+    if (count <= 0) throw new UnavailableError("the messages are not yet written to the local disk");
     return await readFromDisk(routes, { log: led.writer.log, offset: first, count, maxBytes });
   };
   const { firstOffset, ...entries } = await readOwnLog().catch(() => {
-    // Other replicas have the entries, too.
+    // Fall back to the other replicas.
     const { partition, segment } = request;
     const limits = { count: wanted, maxBytes };
     return readSegment(routes, led, { partition, segment, offset: first, ...limits });
@@ -136,7 +136,7 @@ export async function readLeaderSegment(
   return { highWatermark, transactions, ...entries, firstOffset: led.baseOffset + firstOffset };
 }
 
-/** The request's segment, if it is open and this node leads it. */
+/** Returns the request's segment if it is open and this node leads it, or else `null`. */
 export function ledBy(routes: Routes, request: ReadOpenRequest): OpenSegment | null {
   const led = routes.segments.led(request.partition);
   if (led?.number !== request.segment) return null;
@@ -144,7 +144,7 @@ export function ledBy(routes: Routes, request: ReadOpenRequest): OpenSegment | n
   return known && openSegmentOf(known).number === request.segment ? led : null;
 }
 
-/** Where a partition that this node leads ends at a reader's isolation level. */
+/** Returns the leader's high watermark or last stable offset, depending on the isolation level. */
 export function leaderEndOffsetOf(led: OpenSegment, { isUncommitted }: Isolation): number {
   return isUncommitted ? led.highWatermark : led.lastStableOffset;
 }

@@ -1,18 +1,19 @@
 /**
- * The read path, for all protocols. A fetch goes down this list, and never back up:
+ * The read path for all protocols. A fetch passes through these modules from top to bottom:
  *
- * | file | what it decides |
- * | ---- | --------------- |
- * | `fetch.ts` | which segment has the offset, and whether this node knows that it is committed |
- * | `leader_reads.ts` | if it doesn't: asks the leader, which confirms its high watermark |
- * | `follower_reads.ts` | for a consumer in this zone: how long to wait for the local replica |
- * | `segment_reads.ts` | which source has the segment: the disk, a peer or the bucket |
- * | `partitions/cache/mod.ts` | whether the range is cached, and what to prefetch |
+ * | module | responsibility |
+ * | ------ | -------------- |
+ * | `fetch.ts` | finds the segment, and checks whether the offset is known to be committed |
+ * | `leader_reads.ts` | if it is not, reads from the leader, which confirms its high watermark |
+ * | `follower_reads.ts` | for a consumer in this zone, waits for the local replica |
+ * | `segment_reads.ts` | selects the source: the local disk, a peer or the bucket |
+ * | `partitions/cache/mod.ts` | caches and prefetches ranges |
  *
- * The leader reads its open segment from `leader_reads.ts` directly, and needs `segment_reads.ts` only if its disk fails or lags.
+ * `leader_reads.ts` reads the leader's log directly, and uses `segment_reads.ts` only if the disk fails or lags.
+ * `aborted_records.ts` then filters aborted transactions from the result.
  *
- * Then `aborted_records.ts` hides aborted transactions in the result. The other files are callers of a fetch: `GET`
- * (`consume.ts`, `cursor_source.ts`), lookups by time and by leader epoch, and reads past holes. Uses `routing/` and `cache/`.
+ * The other modules build on fetches: `GET` (`consume.ts`, `cursor_source.ts`), lookups by timestamp and by leader epoch,
+ * and reads past holes. Uses `routing/` and `cache/`.
  *
  * @module
  */

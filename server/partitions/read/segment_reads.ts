@@ -1,6 +1,6 @@
 /**
- * Reads committed entries of one segment from the nearest source that has them: the local replica, a peer, or the bucket.
- * Offsets count from the segment's beginning here. ⛔ The caller knows that all requested entries are committed.
+ * Reads one segment from the nearest source: the local replica, a peer or the bucket. Offsets in this module are
+ * relative to the segment. ⛔ The caller must ensure that all requested messages are committed.
  *
  * @module
  */
@@ -44,7 +44,7 @@ export function serveSegmentReads(routes: Routes): Endpoints {
   });
 }
 
-/** The open segment, and the nodes that hold it. */
+/** An open segment and its replica set. */
 interface HeldSegment {
   readonly number: number;
   readonly replicas: readonly number[];
@@ -52,7 +52,7 @@ interface HeldSegment {
   readonly stored?: undefined;
 }
 
-/** Tries the local replica, then the other replicas in turn, then the bucket. */
+/** Tries the local replica, then each other replica, then the bucket. */
 export async function readSegment(
   routes: Routes,
   segment: HeldSegment | SegmentInfo,
@@ -66,7 +66,7 @@ export async function readSegment(
   } catch (error) {
     const moved = segment.count ? await movedSegment(routes, { request, replicas, error }) : null;
     if (moved !== null) return await readSegment(routes, moved, request);
-    // It may have been offloaded meanwhile.
+    // The segment may have been offloaded in the meantime.
     if (!segment.stored || routes.segments.storedLogs === undefined) throw error;
   }
   return await readFromBucket(routes, segment, request);
@@ -88,15 +88,15 @@ async function readAnyReplica(
   const call = (wanted: RequestedMessages, memory?: ResponseMemory) =>
     callReplicas(routes, { segment, memory, failure }, { ...request, ...wanted });
   const { count = null } = segment;
-  // An open segment isn't cached: a prefetch can't know how much of it is committed.
+  // Open segments are not cached, because a prefetch could read past the high watermark.
   if (count === null) return await call(request);
   return await readFromPeer(routes, { logName: logNameOf(request), count, call }, request);
 }
 
 /**
- * Reads this node's replica, for its own clients or for another node.
+ * Reads the local replica, for a local client or another node.
  *
- * @throws {UnavailableError} if there is no replica, or it doesn't have these entries yet.
+ * @throws {UnavailableError} if there is no local replica, or it doesn't have the offset yet.
  */
 export async function readLocalReplica(
   routes: Routes,
@@ -106,28 +106,28 @@ export async function readLocalReplica(
   const log = segments.mustHold(request);
   if (log.endOffset <= request.offset) {
     throw new UnavailableError(
-      `this node's replica of segment ${request.segment} of ${request.partition} has ` +
-        `${log.endOffset} entries so far`,
+      `the local replica of segment ${request.segment} of ${request.partition} is lagging: ` +
+        `it has only ${log.endOffset} messages`,
     );
   }
   const { count, offset } = request;
   const maxBytes = Math.min(request.maxBytes, READ_BYTES_MAX);
   const entries = await readFromDisk(routes, { log, offset, count, maxBytes });
   if (entries.count > 0) {
-    // A record of several messages is committed as a whole, also if fewer were asked for.
+    // A batch is committed atomically, so all of it is committed even if fewer messages were requested.
     const known = Math.max(offset + count, entries.firstOffset + entries.count);
     const { firstOffset } = entries;
     segments.emitterOf(request)?.({ kind: "read", offset: firstOffset, known, batch: entries });
     return entries;
   }
-  // Other nodes may have committed an entry that this node's disk has not written yet.
+  // A majority may have committed a message that the local disk hasn't written yet.
   entries.release?.();
   throw new UnavailableError(
-    `entry ${offset} of segment ${request.segment} of ${request.partition} is on its way to this node's disk`,
+    `message ${offset} in segment ${request.segment} of ${request.partition} is not yet written to the local disk`,
   );
 }
 
-/** Asks the other replicas in turn. `failure`: why the local one could not be read. */
+/** Tries each remote replica. `failure` is the error from the local replica, if any. */
 async function callReplicas(
   { nodeId, peers, zones }: Routes,
   { segment, memory, failure }: {
@@ -139,11 +139,11 @@ async function callReplicas(
 ): Promise<LocatedMessages> {
   if (segment.replicas.length === 0) {
     throw new RemoteCorruptionError(
-      `segment ${segment.number} of ${request.partition} is lost: the backup from which the cluster was ` +
-        `restored lacked it. Go on behind it: walrus cli state ${request.partition} shows its offsets`,
+      `segment ${segment.number} of ${request.partition} is lost because it was missing from the restored ` +
+        `backup: seek past it (walrus cli state ${request.partition} shows its offsets)`,
     );
   }
-  // Connected nodes first: a host that is switched off would cost a whole timeout. Among them, those in this zone.
+  // Prefer connected nodes, because a host that is down costs a full timeout. Then prefer the local zone.
   const rank = (id: number) => (peers.isConnected(id) ? 0 : 2) + Number(zones.isRemote(id));
   const others = segment.replicas.filter((id) => id !== nodeId).sort((a, b) => rank(a) - rank(b));
   const options = { timeoutMs: REQUEST_TIMEOUT_MS, memory };
@@ -154,17 +154,17 @@ async function callReplicas(
       const { bytes, count, firstOffset } = entries;
       zones.countReceived(holder, bytes.length);
       if (firstOffset <= request.offset && request.offset < firstOffset + count) return entries;
-      failure = new Error(`node ${holder} has sent other messages than ${request.offset}`);
+      failure = new Error(`the response from node ${holder} lacks offset ${request.offset}`);
     } catch (error) {
       failure = error;
       if (error instanceof RemoteError && errorCodeOf(error) === "unavailable") refusal = error;
     }
   }
   throw new UnavailableError(
-    `segment ${segment.number} of ${request.partition} is held by node ${
+    `failed to read segment ${segment.number} of ${request.partition} from its replicas (${
       segment.replicas.join(", ")
-    }, ` +
-      `and can't be read now: ${(failure as Error).message}`,
+    }): ` +
+      (failure as Error).message,
     { cause: refusal },
   );
 }
@@ -189,8 +189,8 @@ async function readFromBucket(
 }
 
 /**
- * After a failed read from `replicas`: the segment, if it has other ones by now. A node deletes a replica that has moved,
- * and may learn of the move before this node does.
+ * Called after a read from `replicas` fails. Returns the segment if its replica set has changed. A node deletes a moved
+ * replica, and may learn of the move before this node does.
  */
 async function movedSegment(
   routes: Routes,
@@ -200,7 +200,7 @@ async function movedSegment(
     error: unknown;
   },
 ): Promise<SegmentInfo | null> {
-  // If no node has answered, the refresh would probably only delay the error.
+  // If no node responded, a refresh would probably only delay the error.
   if (!(error instanceof Error && error.cause instanceof RemoteError)) return null;
   await routes.refresh("a read failed").catch(() => {});
   const partition = routes.partitionNow(request.partition);

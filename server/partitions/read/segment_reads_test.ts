@@ -129,7 +129,7 @@ Deno.test("CursorSource keeps what it has read ahead until it has returned all o
   const routes = fake<Routes>({
     nodeId: 1,
     ...newReadMemory(),
-    unpacking: new DecompressionBudget(new SimClock()),
+    decompression: new DecompressionBudget(new SimClock()),
     ...withSealed({ baseOffset: 0, count: 2 }),
     zones: NO_ZONES,
     peers: {
@@ -160,7 +160,7 @@ async function readerOfOpenSegment() {
     fake<Routes>({
       nodeId: 1,
       ...memory,
-      unpacking: new DecompressionBudget(new SimClock()),
+      decompression: new DecompressionBudget(new SimClock()),
       ...knowing(segments),
       segments: { led: () => led, mustHold: () => (reads++, log), emitterOf: () => undefined },
     }),
@@ -210,7 +210,7 @@ Deno.test("CursorSource returns single messages of batches, and unpacks them onc
   const routes = fake<Routes>({
     nodeId: 1,
     ...newReadMemory(),
-    unpacking: new DecompressionBudget(new SimClock()),
+    decompression: new DecompressionBudget(new SimClock()),
     ...withSealed({ baseOffset: 10, count: 3 }),
     zones: NO_ZONES,
     peers: { isConnected: () => true, call: reply },
@@ -228,5 +228,5 @@ Deno.test("CursorSource returns single messages of batches, and unpacks them onc
   stored.addBatch(batch, { messages: 3, timestampMs: 5 });
   const other = new CursorSource({ ...routes, ...newReadMemory() } as Routes, "t");
   const { count, firstOffset } = await other.read(11, { count: 1, maxBytes: 100 });
-  assert.deepEqual([count, firstOffset, routes.unpacking.unreadable], [0, 13, 2]);
+  assert.deepEqual([count, firstOffset, routes.decompression.unreadable], [0, 13, 2]);
 });

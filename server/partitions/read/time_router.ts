@@ -1,8 +1,8 @@
 /**
- * Finds messages by their timestamp, at any node.
+ * Looks up offsets by timestamp, on any node.
  *
- * Metadata knows the largest timestamp of most sealed segments. In a segment, records say the largest one so far, which
- * only rises: a binary search finds the first record that has reached the wanted time.
+ * Metadata has the largest timestamp of most sealed segments. Within a segment, each log record stores the largest
+ * timestamp so far. That value is monotonic, so a binary search finds the first record that reaches the target.
  *
  * @module
  */
@@ -25,7 +25,7 @@ import { findHighWatermark } from "./leader_reads.ts";
 import { segmentsIn } from "./folded_segments.ts";
 import type { Routes } from "../routing/routes.ts";
 
-/** A message that was found by its timestamp. */
+/** The result of a lookup by timestamp. */
 export interface TimedOffset {
   readonly offset: number;
   readonly timestampMs: number;
@@ -37,15 +37,15 @@ const MANY_RECORDS = { count: READ_BYTES_MAX, maxBytes: READ_BYTES_MAX };
 /** A range of offsets. */
 interface Range {
   start: number;
-  /** One past the last one. */
+  /** Exclusive. */
   end: number;
 }
 
 /**
- * Finds the first message at or after a time, or the first one with the largest timestamp; `null`: there is none.
+ * Finds the first message at or after a timestamp, or the first with the largest timestamp. Returns `null` if none does.
  *
- * @param options `stopsAtHole`: if the message may be in a hole of a restore, return the hole's first offset. Default: throw.
- * @throws errors like `fetchPartition`.
+ * @param options With `stopsAtHole`, returns the first offset of a hole that may contain the message. Default: throws.
+ * @throws the errors of `fetchPartition()`.
  */
 export async function routeOffsetAt(
   routes: Routes,
@@ -62,7 +62,7 @@ export async function routeOffsetAt(
     try {
       return await findOffsetAt(routes, partition, { time, stopsAtHole });
     } catch (error) {
-      // If messages were deleted during the search, what is wanted may be among those that are left.
+      // Retry if the log start offset advanced during the search. The remaining messages may still match.
       if (firstOffset() === before) throw error;
     }
   }
@@ -75,7 +75,7 @@ async function findOffsetAt(
 ): Promise<TimedOffset | null> {
   const timestampMs = time === "largest"
     ? await largestTimestamp(routes, partition)
-    : Math.max(0, time); // before 1970 there are no messages
+    : Math.max(0, time); // negative timestamps never match
   if (timestampMs < 0) return null;
   const { known, openEnd, segments } = await segmentsNow(routes, partition);
   const topicId = routes.topicIds.of(known.topic);
@@ -100,9 +100,9 @@ async function findOffsetAt(
 }
 
 /**
- * The partition's segments, and where the open one ends. ⛔ Both belong together: if the segment is sealed meanwhile, the
- * end is that of a later one, whose times begin anew. Then a search would miss messages. It would also miss a segment if
- * it went through the list that metadata changes: when others are trimmed, those behind them move up.
+ * Returns a copy of the segment list and the matching high watermark. ⛔ They must be consistent. After a concurrent seal,
+ * the high watermark lies in a later segment, where the running maximum restarts, and the search would miss messages.
+ * The list is copied because retention shifts its elements, which would make the search skip a segment.
  */
 async function segmentsNow(
   routes: Routes,
@@ -118,7 +118,7 @@ async function segmentsNow(
   }
 }
 
-/** The largest timestamp in a partition; −1 if no message has one. */
+/** Returns the largest timestamp in a partition, or −1 if no message has one. */
 async function largestTimestamp(routes: Routes, partition: string): Promise<number> {
   const { known, openEnd, segments } = await segmentsNow(routes, partition);
   const topicId = routes.topicIds.of(known.topic);
@@ -131,7 +131,7 @@ async function largestTimestamp(routes: Routes, partition: string): Promise<numb
     for (const { baseOffset, count, timestampMsMax } of parts) {
       let ms = count === null ? -1 : timestampMsMax;
       const end = count === null ? openEnd : baseOffset + count;
-      // The last record says the largest time of its segment.
+      // The last record stores the largest timestamp of its segment.
       if (ms < 0 && end > Math.max(first, baseOffset)) {
         ms = (await lookup.recordAt(end - 1)).largestMs;
       }
@@ -141,7 +141,7 @@ async function largestTimestamp(routes: Routes, partition: string): Promise<numb
   return largestMs;
 }
 
-/** Looks for one time in one segment. */
+/** Searches one segment for a timestamp. */
 class TimeLookup {
   readonly #routes: Routes;
   readonly #partition: string;
@@ -163,7 +163,7 @@ class TimeLookup {
     const likely = isOffloaded(segment) ? await this.#blockIn(segment) : messages;
     if (likely === null) return null;
     let start = Math.max(messages.start, likely.start);
-    // Most segments without a time in metadata have none in their log, either.
+    // Check the last record first. Most segments without a timestamp in metadata have none in their log either.
     const last = await this.recordAt(Math.max(start, likely.end - 1));
     if (last.largestMs < this.#timestampMs) return null;
     for (let end = last.start; start < end;) {
@@ -174,22 +174,22 @@ class TimeLookup {
     return await this.#scan({ start, end: messages.end });
   }
 
-  /** The object's index knows the block. A search in the whole segment would be a request for each step. */
+  /** Narrows the search with the object's block index. Otherwise each search step would be a request to the bucket. */
   async #blockIn(segment: SegmentInfo): Promise<Range | null> {
     const { baseOffset, count } = segment;
     const log = this.#routes.segments.storedLogs?.(targetOf(this.#partition, segment), {
       known: segment,
     });
-    // It was compacted or deleted meanwhile, or the reads will say why it can't be read.
+    // The segment was compacted or deleted, or is unreadable. In the last case, the reads report the cause.
     if (!log) return { start: baseOffset, end: baseOffset + count! };
     const block = await log.offsetsAt(this.#timestampMs);
     return block && { start: baseOffset + block.start, end: baseOffset + block.end };
   }
 
-  /** The first record mostly has the message. If not, trimmed messages had reached the time before. */
+  /** Scans for the message. It is usually in the first record, unless deleted messages raised the running maximum. */
   async #scan({ start, end }: Range): Promise<TimedOffset | null> {
     for (let limits = ONE_RECORD; start < end; limits = MANY_RECORDS) {
-      const { release, ...records } = await this.#routes.unpacking.readInTurn(() =>
+      const { release, ...records } = await this.#routes.decompression.readInTurn(() =>
         this.#fetch(start, limits)
       );
       const found = await this.#firstIn(records, start).finally(release);
@@ -199,12 +199,12 @@ class TimeLookup {
     return null;
   }
 
-  /** Returns the wanted message, or the offset after all that were looked at. */
+  /** Returns the first matching message, or else the offset at which to continue. */
   async #firstIn(records: StoredRecords, offset: number): Promise<TimedOffset | number> {
-    const { unpacking } = this.#routes;
+    const { decompression } = this.#routes;
     const sinceMs = this.#timestampMs;
     for (;;) {
-      const reader = new MessageReader(records, { offset, sinceMs, unpacking });
+      const reader = new MessageReader(records, { offset, sinceMs, decompression });
       let first: TimedOffset | null = null;
       while (reader.next()) {
         const { offset, timestampMs } = reader;
@@ -212,15 +212,15 @@ class TimeLookup {
         first ??= { offset, timestampMs: sinceMs };
       }
       if (!reader.isCut) return reader.endOffset;
-      // ⛔ Its batch says that it has the wanted time, and that is wrong. Thousands may say so, with megabytes in each. Who
-      // begins here misses nothing.
+      // ⛔ The batch header claims a matching timestamp that its records don't have. There could be thousands of such
+      // batches with megabytes each, so stop here. A consumer that starts at this offset misses nothing.
       if (first !== null) return first;
       offset = reader.endOffset;
-      await unpacking.next();
+      await decompression.next();
     }
   }
 
-  /** The range of the record with this message, and the largest time of the segment up to its end. */
+  /** Returns the offset range of the record that contains `offset`, and the segment's largest timestamp up to it. */
   async recordAt(offset: number): Promise<Range & { largestMs: number }> {
     const { bytes, firstOffset, release } = await this.#fetch(offset, ONE_RECORD);
     const reader = new RecordReader(bytes);

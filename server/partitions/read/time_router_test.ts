@@ -36,7 +36,7 @@ function routesWith(
   return fake<Routes>({
     ...newReadMemory(),
     nodeId: 1,
-    unpacking: new DecompressionBudget(new SimClock()),
+    decompression: new DecompressionBudget(new SimClock()),
     topicIds: { of: () => "id" },
     mayMissTombstones: () => false,
     isReplaced: () => Promise.resolve(false),
@@ -111,16 +111,16 @@ Deno.test("routeOffsetAt() unpacks few of many batches that say a wrong time", a
       Promise.resolve({ bytes: records.copy().bytes, count, entryCount: count, firstOffset: 0 }),
   });
   const clock = new SimClock();
-  const unpacking: DecompressionBudget = new TightDecompression(clock, 1);
+  const decompression: DecompressionBudget = new TightDecompression(clock, 1);
   let unpacked = 0;
-  const spend = unpacking.spend.bind(unpacking);
-  unpacking.spend = (...work) => (unpacked++, spend(...work));
+  const spend = decompression.spend.bind(decompression);
+  decompression.spend = (...work) => (unpacked++, spend(...work));
   const routes = routesWith(state, { end: () => count, logOf: () => log });
   const { segments } = routes;
   Object.assign(segments, {
     replicas: { transactionsOf: () => null, committedMessageCount: () => count },
   });
-  const found = routeOffsetAt({ ...routes, unpacking } as Routes, "t", 5000);
+  const found = routeOffsetAt({ ...routes, decompression } as Routes, "t", 5000);
   assert.equal((await clock.settle(found, { maxMs: 1000 }))?.timestampMs, 5000);
   assert.ok(unpacked <= 3, `${unpacked}`);
 });

@@ -1,7 +1,7 @@
 /**
- * Fetches of a consumer that names its zone (KIP-392; spec/DECISIONS.md, 105). A node in another zone sends the consumer to
- * a replica in that zone. There a follower serves it from its own disk (`follower_reads.ts`), and gets only offsets from
- * the leader.
+ * Fetch from follower (KIP-392), for consumers that set `client.rack`. A node in another zone redirects the consumer to a
+ * replica in the consumer's zone. That follower serves the records from its own disk (`follower_reads.ts`), and requests
+ * only the watermarks from the leader.
  *
  * @module
  */
@@ -15,17 +15,17 @@ import type { Isolation } from "../routing/messages.ts";
 import { findEndOffsets } from "./end_offsets.ts";
 import type { Routes } from "../routing/routes.ts";
 
-/** If a leader confirms no end for this long, consumers are told to look for the leader, milliseconds. */
+/** Time without a confirmed high watermark after which consumers must rediscover the leader, in milliseconds. */
 export const UNCONFIRMED_MS_MAX = 3000;
 
-/** What a {@link ZoneFetch} needs of its node. */
+/** Dependencies of {@link ZoneFetch}. */
 export interface ZoneFetchParts {
   readonly routes: Routes;
-  /** Whether consumers may be sent to the node: it is connected, its disk works, and it doesn't stop. */
+  /** Whether consumers can be redirected to the node: it is connected, has a healthy disk and isn't shutting down. */
   readonly isAvailable: (node: number) => boolean;
 }
 
-/** The question to a leader where one partition ends. */
+/** A pending request to a leader for one partition's high watermark. */
 interface PendingWatermark {
   readonly leader: number;
   readonly followed: FollowedSegment;
@@ -33,11 +33,11 @@ interface PendingWatermark {
 }
 
 /**
- * One per fetch request.
+ * The follower-side state of one fetch request.
  *
- * Most partitions of a request have nothing new. The follower says so without a call for each: it asks each leader once, while
- * the request waits. ⛔ An end is certain only after two responses, both requested after the fetch arrived: the leader's
- * ({@link isConfirmed}), and that to an `LeadershipCheck`, which shows that the segment is still open.
+ * Most partitions in a request have no new data. The follower confirms this with one RPC per leader while the request
+ * waits. ⛔ An empty result needs two responses, both requested after the fetch arrived: the leader's high watermark
+ * ({@link isConfirmed}), and a `LeadershipCheck`, which shows that the segment is still open.
  */
 export class ZoneFetch {
   /** Whether this node is in the consumer's zone. */
@@ -46,13 +46,13 @@ export class ZoneFetch {
   readonly #rack: string;
   readonly #mayRead: (partition: string) => boolean;
   readonly #asked: Map<string, PendingWatermark> = new Map();
-  /** The entries of `#asked` that no call has named yet. */
+  /** The pending requests that have not been sent yet. */
   #unsent: [partition: string, PendingWatermark][] = [];
   readonly #calls: Set<Promise<void>> = new Set();
-  /** When the last calls were sent, milliseconds. */
+  /** Time at which the last RPCs were sent, in milliseconds. */
   #sentMs = 0;
 
-  /** @param mayRead Other partitions are treated as unknown. Default: the consumer may read all. */
+  /** @param mayRead Authorizes a partition. Unauthorized ones are treated as unknown. Default: allows all. */
   constructor(
     parts: ZoneFetchParts,
     rack: string,
@@ -65,8 +65,8 @@ export class ZoneFetch {
   }
 
   /**
-   * The node that the consumer should fetch the partition from; `null`: this one. ⛔ It is a replica of the open segment,
-   * also for older offsets. The Java client refuses a node that metadata doesn't list as a replica, and asks again forever.
+   * Returns the preferred read replica, or `null` for this node. ⛔ It must be a replica of the open segment, even for
+   * older offsets. The Java client rejects a node that metadata doesn't list as a replica, and retries forever.
    */
   preferredReplica(partition: string): number | null {
     const { isAvailable, routes } = this.#parts;
@@ -79,14 +79,14 @@ export class ZoneFetch {
     );
     if (nearby.includes(leader)) return leader;
     if (nearby.length > 0) return nearby[known.index % nearby.length]!;
-    // After a rollover the zone may have no replica. This node would only forward each fetch.
+    // After a rollover the zone may have no replica. Redirect to the leader instead of forwarding every fetch.
     return this.isLocal && isAvailable(leader) ? leader : null;
   }
 
   /**
-   * Like `emptyFetchFrom()`, for a partition that this node follows. `"cutOff"`: its leader has not answered for a while.
+   * Follower version of `emptyFetchFrom()`. Returns `"cutOff"` if the leader has been unreachable for too long.
    *
-   * @param leaderEpoch The consumer's; -1: it knows none.
+   * @param leaderEpoch The consumer's leader epoch, or -1 if it has none.
    */
   emptyFetchFrom(
     partition: string,
@@ -103,7 +103,7 @@ export class ZoneFetch {
     const view = followed.extend(viewOf(routes, known));
     if (visibleEndOffsetOf(view, isolation) !== offset) return null;
     const isNetworkIsolated = followed.unconfirmedMs > UNCONFIRMED_MS_MAX;
-    // A refused fetch doesn't wait for its call. With a call for each, a client's retries would take all call slots.
+    // A rejected fetch doesn't wait for its RPC. With one RPC per fetch, client retries would use up all RPC slots.
     const mayAsk = !isNetworkIsolated || followed.pendingCalls === 0;
     if (mayAsk && this.#asked.get(partition)?.followed !== followed) {
       const asked = { leader, followed, isConfirmed: false };
@@ -114,7 +114,7 @@ export class ZoneFetch {
     return emptyFetchAt(routes, view, offset);
   }
 
-  /** Asks the leaders about the partitions that {@link emptyFetchFrom} has answered for since the last call. */
+  /** Queries the leaders of the partitions that {@link emptyFetchFrom} has handled since the last call. */
   queryLeaders(): void {
     if (this.#unsent.length === 0) return;
     this.#sentMs = this.#parts.routes.nowMs();
@@ -125,7 +125,7 @@ export class ZoneFetch {
     this.#unsent = [];
   }
 
-  /** Resolves when all leaders have answered, or `ageMsMax` after they were asked. */
+  /** Resolves when all leaders have responded, or `ageMsMax` after the RPCs were sent. */
   async awaitLeaders(ageMsMax: number): Promise<void> {
     const { routes } = this.#parts;
     const leftMs = this.#sentMs + ageMsMax - routes.nowMs();
@@ -136,13 +136,13 @@ export class ZoneFetch {
     timer.cancel();
   }
 
-  /** Whether the leader of that epoch has told its high watermark since the request arrived. */
+  /** Whether the leader of that epoch has confirmed its high watermark since the request arrived. */
   isConfirmed(partition: string, leaderEpoch: number): boolean {
     const asked = this.#asked.get(partition);
     return asked?.followed.number === leaderEpoch && asked.isConfirmed;
   }
 
-  /** Counts the records of the response. */
+  /** Adds the response's record bytes to the zone traffic metrics. */
   countSent(bytes: number): void {
     this.#parts.routes.zones.countSent(this.#rack, bytes);
   }
@@ -151,7 +151,7 @@ export class ZoneFetch {
     return this.#mayRead(partition) ? this.#parts.routes.partitionNow(partition) : undefined;
   }
 
-  /** One call to one leader. Never rejects. */
+  /** Sends one RPC to one leader. Never rejects. */
   async #ask(partitions: ReadonlyMap<string, PendingWatermark>): Promise<void> {
     const { routes } = this.#parts;
     for (const { followed } of partitions.values()) followed.pendingCalls++;

@@ -1,8 +1,8 @@
 /**
- * What this node knows of open segments that other nodes lead, beyond what their replication streams have told it.
+ * Tracks the high watermarks of open segments that other nodes lead, ahead of their replication streams.
  *
- * A stream tells the high watermark only with the next append, or after a pause. A consumer at the end of a partition can't
- * wait for that. So the node keeps the high watermarks from the leaders' responses, and reads up to them in its own replica.
+ * A stream propagates the high watermark only with the next append or after a delay, which is too slow for a tailing
+ * consumer. The node therefore also records the watermarks in read responses, and reads its local replica up to them.
  *
  * @module
  */
@@ -11,58 +11,58 @@ import { openSegmentOf, type PartitionInfo } from "../../metadata/mod.ts";
 import { lastStableOffsetOf, type PartitionView } from "./watermarks.ts";
 import type { Watermarks } from "./messages.ts";
 
-/** The state for one open segment. */
+/** The follower-read state of one open segment. */
 export class FollowedSegment {
   readonly number: number;
-  /** Calls in flight that ask the leader to confirm the end. */
+  /** Number of high watermark requests in flight to the leader. */
   pendingCalls = 0;
-  /** When the first and the last of the calls failed, since the leader last confirmed an end. `null`: none has. */
+  /** Times of the first and last failed request since the last confirmation, or `null`. */
   #failures: { firstMs: number; lastMs: number } | null = null;
-  /** ⛔ The end and its transactions come from one response: they are valid only together. */
+  /** ⛔ The high watermark and the transaction state must come from the same response. */
   #committed: Watermarks | null = null;
-  /** The committed offset that the local replica lacked last, and since when reads wait for it. */
+  /** The committed offset that was last found missing from the local replica, and when reads started waiting for it. */
   #lag = { offset: -1, sinceMs: 0 };
 
   constructor(number: number) {
     this.number = number;
   }
 
-  /** The latest high watermark that the leader has told; `null`: none. */
+  /** The latest watermarks received from the leader, or `null`. */
   get committed(): Watermarks | null {
     return this.#committed;
   }
 
-  /** For how long all attempts to confirm the end have failed, milliseconds. One failure counts as 0. */
+  /** Duration of the current series of failed confirmations, in milliseconds. 0 after a single failure. */
   get unconfirmedMs(): number {
     return this.#failures === null ? 0 : this.#failures.lastMs - this.#failures.firstMs;
   }
 
-  /** The leader has told its end, with a lease and an open writer. */
+  /** Called when the leader reports its high watermark while it has a lease and an open writer. */
   onConfirmed(committed: Watermarks): void {
     this.#failures = null;
     this.learn(committed);
   }
 
-  /** The leader has not answered, or can't tell its end. */
+  /** Called when the leader doesn't respond or can't confirm its high watermark. */
   onUnconfirmed(nowMs: number): void {
     this.#failures = { firstMs: this.#failures?.firstMs ?? nowMs, lastMs: nowMs };
   }
 
-  /** Takes a high watermark from the segment's leader. An older one changes nothing. */
+  /** Records watermarks from the segment's leader. Stale values are ignored. */
   learn({ highWatermark, transactions }: Watermarks): void {
     const told = { highWatermark, transactions };
     if (this.#committed === null || !isBefore(told, this.#committed)) this.#committed = told;
   }
 
-  /** Returns the view with the latest high watermark that is known. The local replica may end before it. */
+  /** Returns the view with the latest known watermarks. The local replica may lag behind them. */
   extend(view: PartitionView): PartitionView {
     const told = this.#committed;
     return told === null || isBefore(told, view) ? view : { ...view, ...told };
   }
 
   /**
-   * A read has not found a committed offset in the local replica, which ends at `localEnd`. Returns for how long the
-   * replica has been behind, milliseconds. The time starts again when the replica has what it lacked last.
+   * Records that a committed offset is missing from the local replica, which ends at `localEnd`. Returns how long the
+   * replica has lagged, in milliseconds. The measurement restarts once the replica has the previously missing offset.
    */
   lagMs({ localEnd, nowMs, offset }: { offset: number; localEnd: number; nowMs: number }): number {
     if (Math.min(offset, localEnd) > this.#lag.offset) this.#lag = { offset, sinceMs: nowMs };
@@ -70,13 +70,13 @@ export class FollowedSegment {
   }
 }
 
-/** Owns this node's state for follower reads: at most one entry for each partition. */
+/** Owns a node's follower-read state, with at most one entry per partition. */
 export class FollowedSegments {
   readonly #byPartition: WeakMap<PartitionInfo, FollowedSegment> = new WeakMap();
 
   /**
-   * The state for the partition's present open segment. ⛔ Get it before a call to the leader, and give it the response:
-   * the segment may be sealed meanwhile, and its transactions say nothing about the next one.
+   * Returns the state of the current open segment. ⛔ Get it before calling the leader, and apply the response to that
+   * same object. The segment may be sealed during the call, and its transaction state doesn't apply to the next one.
    */
   of(partition: PartitionInfo): FollowedSegment {
     const { number } = openSegmentOf(partition);
@@ -88,7 +88,7 @@ export class FollowedSegments {
   }
 }
 
-/** The last stable offset can move while the high watermark stays. */
+/** Orders watermarks. The last stable offset can advance while the high watermark is unchanged. */
 function isBefore(a: Watermarks, b: Watermarks): boolean {
   return a.highWatermark === b.highWatermark
     ? lastStableOffsetOf(a) < lastStableOffsetOf(b)

@@ -1,13 +1,13 @@
 /**
- * The bodies of the RPCs that nodes make for their clients. Each is a table of fields, except the responses of reads:
+ * Message types and codecs of forwarded requests. Most are declared as field tables. Read responses have this layout:
  *
  * | bytes | field |
  * | ----- | ----- |
- * | 1 | only from a leader: 0 if it doesn't lead the segment, and nothing follows |
- * | 8, n | only from a leader: the high watermark, and the `transactionSummary` there |
+ * | 1 | leader reads only: 0 if the node is not the leader, in which case the response ends here |
+ * | 8, n | leader reads only: the high watermark and its `transactionSummary` |
  * | 8 | offset of the first record |
  * | 4 | number of records |
- * | rest | packed records |
+ * | remainder | encoded records |
  *
  * @module
  */
@@ -38,64 +38,64 @@ import { rejectionOf, type TransactionalWrite } from "../../common/mod.ts";
 import type { LocatedMessages, RequestedMessages } from "../cache/mod.ts";
 
 const NO_DETAIL = new Uint8Array(0);
-/** Records of this size are sent from where they are, bytes. Copying shorter ones costs less than a write. */
+/** Minimum size of records that are sent without copying, in bytes. Below it, a copy is cheaper than an extra write. */
 const LONG_READ_BYTES = 32 * 1024;
 
-/** Appends messages to an open segment that the called node leads: all, or none. */
+/** Appends messages atomically to an open segment that the receiver leads. */
 export interface AppendRequest {
   partition: string;
   segment: number;
-  /** Whether a batch has values of `PUT`: see `NodeConfig.maxTextSegmentEntries`. */
+  /** Whether any batch contains `PUT` values. See `NodeConfig.maxTextSegmentEntries`. */
   hasPuts: boolean;
-  /** For batches of a transaction, which are all of one producer and epoch; `null`: these are others. */
+  /** Set for transactional batches, which must all have the same producer id and epoch. Otherwise `null`. */
   write: TransactionalWrite | null;
   batch: RecordBatch;
 }
 
-/** Consumes entries from the shared cursor, on the leader of the open segment. */
+/** Consumes messages from the shared cursor, on the leader of the open segment. */
 export interface ConsumeRequest {
   partition: string;
   segment: number;
   count: number;
-  /** The leader may say that there is nothing without asking a majority: the caller does that. */
+  /** Whether the leader may return an empty result without a leadership check. The caller then performs the check. */
   isUnconfirmed: boolean;
 }
 
-/** Reads committed entries of a segment that the called node holds. */
+/** Reads committed messages from the receiver's replica of a segment. */
 export interface ReadRequest extends RequestedMessages {
   partition: string;
   segment: number;
-  /** Of the segment's log. Default: 0. */
+  /** Generation of the segment's log. Default: 0. */
   generation?: number | undefined;
 }
 
 /**
- * Reads committed entries of an open segment that the called node leads. Here `offset` is counted from the partition's
- * beginning. `count` 0 only asks for the high watermark.
+ * Reads committed messages from an open segment that the receiver leads. `offset` is a partition offset. A `count` of 0
+ * requests only the high watermark.
  */
 export interface ReadOpenRequest extends Omit<ReadRequest, "generation">, Isolation {
-  /** How long to wait if nothing is committed at the offset yet, milliseconds. */
+  /** Maximum time to wait for the offset to be committed, in milliseconds. */
   waitMs: number;
 }
 
-/** What a reader gets of transactions. */
+/** The isolation level of a read. */
 export interface Isolation {
-  /** All messages, also undecided and aborted ones. Default: only committed ones. */
+  /** True for `read_uncommitted`, which includes open and aborted transactions. Default: `read_committed`. */
   readonly isUncommitted?: boolean | undefined;
 }
 
-/** A high watermark of a partition, and what was undecided and aborted there. */
+/** A partition's high watermark, and the transaction state at that offset. */
 export interface Watermarks {
-  /** Offset after the partition's last committed entry. */
+  /** The offset after the last committed message. */
   readonly highWatermark: number;
-  /** Of the open segment. */
+  /** The transaction state of the open segment. */
   readonly transactions: TransactionSummary;
 }
 
-/** Records of an open segment, with aborted ones; none if there is nothing for the reader at the offset yet. */
+/** Unfiltered records of an open segment. Empty if no message is visible at the offset yet. */
 export interface OpenSegmentRecords extends LocatedMessages, Watermarks {}
 
-/** Records that a client sends. They are read as a view. */
+/** Codec for the records of an append. Decoding returns a view, not a copy. */
 const newRecords: Field<RecordBatch> = {
   write: (writer, { bytes }) => void writer.bytes(bytes),
   read(reader) {
@@ -104,11 +104,11 @@ const newRecords: Field<RecordBatch> = {
     if (counts !== null && counts.count === counts.entryCount && counts.count > 0) {
       return { bytes, ...counts };
     }
-    throw new MalformedError(`append of ${bytes.length} bytes that are not packed entries`);
+    throw new MalformedError(`malformed records in an append of ${bytes.length} bytes`);
   },
 };
 
-/** An offset, an error with its code, or an offset with a time. */
+/** Codec for a batch result: a base offset, an error, or a base offset with its log append time. */
 export const batchResult: Field<BatchResult> = {
   write(writer, answer) {
     if (typeof answer === "number") return void writer.u8(0).u64(answer);
@@ -121,14 +121,14 @@ export const batchResult: Field<BatchResult> = {
     if (form === 0) return reader.u64();
     if (form === 1) return new RemoteError(reader.u16(), reader.string(), NO_DETAIL);
     if (form === 2) return { offset: reader.u64(), appendMs: reader.u64() };
-    throw new MalformedError(`an answer to an append has no form ${form}`);
+    throw new MalformedError(`unknown result type ${form} in an append response`);
   },
 };
 
 function mustHoldRecords(bytes: Uint8Array, count: number): Uint8Array {
   const counts = countRecords(bytes);
   if (counts?.entryCount === count && counts.count === count) return bytes;
-  throw new MalformedError(`${bytes.length} bytes that are not ${count} packed messages`);
+  throw new MalformedError(`malformed records: expected ${count} messages in ${bytes.length} bytes`);
 }
 
 export const appendRequest: Field<AppendRequest> = struct({
@@ -149,8 +149,8 @@ export const consumedEntries: Field<ConsumedEntries> = {
 };
 
 /**
- * A larger limit is lowered, and the caller reads again. ⛔ The response's count has 32 bits, and exceeds the limit if
- * the first record begins before the offset.
+ * Codec for a read limit. It clamps large values, so the caller needs further reads. ⛔ The clamp leaves a margin, because
+ * the response's 32-bit count exceeds the limit if the first batch starts before the requested offset.
  */
 const limit: Field<number> = mapped(u32, {
   from: (value: number) => Math.min(value, U32_MAX - 2 * BATCH_MESSAGES_MAX),
@@ -168,13 +168,13 @@ export const readOpenRequest: Field<ReadOpenRequest> = struct<ReadOpenRequest>({
   isUncommitted: mapped<boolean | undefined, boolean>(bool, { from: Boolean, to: Boolean }),
 });
 
-/** Encoding releases the entries when they are no longer needed. */
+/** Codec for a read response. The encoder releases the records once they are copied or sent. */
 export const readResponse: Codec<LocatedMessages, Reply> = {
   encode: (entries) => writeEntries(new ByteWriter(), entries),
   decode: (body) => readEntries(new ByteReader(body)),
 };
 
-/** The same. `null`: the node doesn't lead the segment, or it is closed. */
+/** Like {@link readResponse}, for leader reads. `null` if the node is not the leader or the segment is closed. */
 export const readOpenResponse: Codec<OpenSegmentRecords | null, Reply> = {
   encode(entries) {
     const writer = new ByteWriter().bool(entries !== null);
@@ -211,8 +211,8 @@ function readEntries(reader: ByteReader): LocatedMessages {
   return { bytes: mustHoldRecords(reader.rest(), count), count, firstOffset };
 }
 
-/** Whether a reader waits for the bucket. */
+/** Whether a read may block on the bucket. */
 export interface Patience {
-  /** It doesn't: it gets a `WouldBlockError`, and the records are fetched for its next attempt. Default: false. */
+  /** If true, the read throws `WouldBlockError`, and the records load in the background. Default: false. */
   isNonBlocking?: boolean | undefined;
 }

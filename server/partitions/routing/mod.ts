@@ -1,6 +1,6 @@
 /**
- * What appends and reads share: calls to a partition's leader with retries (`routes.ts`), the messages between nodes
- * (`messages.ts`), and what this node knows of high watermarks (`watermarks.ts`). Of `partitions/` it uses only `cache/`.
+ * Infrastructure shared by appends and reads: leader calls with retries (`routes.ts`), RPC messages (`messages.ts`) and
+ * the local view of high watermarks (`watermarks.ts`). Within `partitions/`, it depends only on `cache/`.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Calls the leader of a partition's open segment, and handles what can happen on the way: failovers, rollovers, lost
+ * Routes calls to the leader of a partition's open segment, and retries them across failovers, rollovers and lost
  * connections.
  *
  * @module
@@ -44,21 +44,21 @@ import { FollowedSegments } from "./followed_segments.ts";
 import { ZoneTraffic } from "./zone_traffic.ts";
 
 /**
- * How long to wait for new metadata before the same leader is called again. It starts short: at a
- * rollover this node may learn of the next leader a moment before that node does. Then it grows.
+ * Backoff before calling the same leader again, unless metadata changes first. It starts short, because at a rollover
+ * this node may learn of the new leader just before that leader does.
  */
 const BACKOFF = new Backoff({ minMs: 1, maxMs: 250 });
 
-/** The same while the leader isn't connected, milliseconds. Its connection ends the wait. */
+/** Backoff while the leader is disconnected, in milliseconds. A reconnect ends it early. */
 const RETRY_AWAY_MS = 1000;
 
-/** After a request has waited for a leader in vain, others fail at once for so long, milliseconds. */
+/** Time for which requests fail fast after one has timed out waiting for the leader, in milliseconds. */
 const UNAVAILABLE_FOR_MS = 10_000;
 
-/** Bounds of how old metadata may be where a compacted topic is read, milliseconds. */
+/** Bounds of the maximum metadata age for reading a compacted topic, in milliseconds. */
 const METADATA_AGE_MS = { min: 1000, max: 3_600_000 } as const;
 
-/** What routing needs of a node. */
+/** Dependencies of {@link Routes}. */
 export interface RoutesParts {
   nodeId: number;
   clusterId: string;
@@ -67,15 +67,15 @@ export interface RoutesParts {
   peers: Peers;
   clock: Clock;
   random: Random;
-  unpacking: DecompressionBudget;
+  decompression: DecompressionBudget;
   memory: MemoryBudget;
   cache: RangeCache;
   joinTransaction: JoinTransaction;
 }
 
 /**
- * Asks the leader of a segment. `null`, `NotLeaderError` or `SegmentClosedError`: it isn't the leader (any more), and
- * has done nothing.
+ * One attempt to call a segment's leader. A `null` result, `NotLeaderError` or `SegmentClosedError` means that the node
+ * is not the leader and the call had no effect.
  */
 export type Attempt<T> = (segment: SegmentInfo, timeoutMs: number) => Promise<T | null>;
 
@@ -86,7 +86,7 @@ interface LeaderCall<T> {
   readonly deadlineMs: number;
 }
 
-/** Counts the calls to each node that are made for clients. A node that stops waits until there are none. */
+/** Counts the in-flight forwarded requests to each node. A controlled shutdown waits for them to drain. */
 export class ForwardedRequests {
   readonly #counts: Map<number, number> = new Map();
   #waiting: { node: number; resolve: () => void }[] = [];
@@ -105,20 +105,20 @@ export class ForwardedRequests {
     for (const { resolve } of over) resolve();
   }
 
-  /** Resolves when no call to the node is open. */
+  /** Resolves when no request to the node is in flight. */
   drained(node: number): Promise<void> {
     if (!this.#counts.has(node)) return Promise.resolve();
     return new Promise((resolve) => this.#waiting.push({ node, resolve }));
   }
 }
 
-/** One per node. */
+/** A node's router for partition requests. It also holds the dependencies that the append and read paths share. */
 export class Routes {
   readonly nodeId: number;
   readonly segments: Segments;
   readonly peers: Peers;
   readonly topicIds: TopicIds;
-  readonly unpacking: DecompressionBudget;
+  readonly decompression: DecompressionBudget;
   readonly memory: MemoryBudget;
   readonly joinTransaction: JoinTransaction;
   readonly followed: FollowedSegments = new FollowedSegments();
@@ -130,11 +130,11 @@ export class Routes {
   readonly #clock: Clock;
   readonly #random: Random;
   readonly #startMs: number;
-  /** Nodes without a connection for which requests wait. */
+  /** Disconnected nodes that requests are waiting for. */
   readonly #awaited: Set<number> = new Set();
   /**
-   * Open segments that were unavailable for a whole request, with the time of the last such request. A success removes
-   * them.
+   * Open segments for which a request timed out, with the time of the last timeout. A successful request removes the
+   * entry.
    */
   readonly #unavailable = {
     reads: new WeakMap<SegmentInfo, number>(),
@@ -147,7 +147,7 @@ export class Routes {
     this.segments = parts.segments;
     this.peers = parts.peers;
     this.topicIds = new TopicIds(parts.clusterId);
-    this.unpacking = parts.unpacking;
+    this.decompression = parts.decompression;
     this.memory = parts.memory;
     this.joinTransaction = parts.joinTransaction;
     this.#metadata = parts.metadata;
@@ -167,24 +167,24 @@ export class Routes {
     return this.#clock.after(delayMs, task);
   }
 
-  /** Resolves when others have had their turn. */
+  /** Yields to the event loop. */
   nextTurn(): Promise<void> {
     return nextTurn(this.#clock);
   }
 
-  /** The partition in this node's present metadata. */
+  /** Returns the partition from local metadata, without a refresh. */
   partitionNow(partition: string): PartitionInfo | undefined {
     return this.#metadata.state.partitions.get(partition);
   }
 
-  /** Whether the partition was deleted, as far as this node knows. */
+  /** Whether the partition was deleted, according to local metadata. */
   isDeleted({ topicEpoch, partition }: PartitionWithEpoch): boolean {
     return this.#metadata.state.topicEpochOf(partition) > topicEpoch;
   }
 
   /**
-   * ⛔ Whether metadata must be refreshed before the partition is read. Otherwise a node that is cut off serves a value from
-   * an old log, and the reader goes on at another node, where the value's tombstone is gone already.
+   * ⛔ Whether metadata must be refreshed before a read. Otherwise an isolated node could serve a value from an obsolete
+   * log, and the consumer could continue on another node where the value's tombstone has already been removed.
    */
   mayMissTombstones({ topic }: PartitionInfo): boolean {
     if (!isCompacted(topic)) return false;
@@ -194,7 +194,7 @@ export class Routes {
     return this.#clock.nowMs() - this.#metadata.refreshedMs > ageMsMax;
   }
 
-  /** After a read has failed: whether the segment has another log by now. Other nodes may know that before this one. */
+  /** Checks after a failed read whether the segment's log was replaced. Refreshes metadata, which may be stale. */
   async isReplaced(partition: PartitionInfo, segment: SegmentInfo): Promise<boolean> {
     const mayBeRewritten = isCompacted(partition.topic) || segment.stateBytes !== undefined ||
       partition.compaction.generation > 0 || partition.queuesSegment !== null;
@@ -205,7 +205,7 @@ export class Routes {
     return this.#metadata.state.isGone(target);
   }
 
-  /** Whether requests for any segment may fail at once. Only a success of {@link callLeader} ends that. */
+  /** Whether any segment may be marked to fail fast. Only a successful {@link callLeader} clears a mark early. */
   get hasUnavailable(): boolean {
     const { lastMs } = this.#unavailable;
     return lastMs > -Infinity && this.#clock.nowMs() - lastMs < UNAVAILABLE_FOR_MS;
@@ -217,17 +217,17 @@ export class Routes {
   }
 
   /**
-   * Calls `attempt` for the leader of the partition's open segment until one succeeds. What was certainly not done is
-   * tried again with the next leader, until the time limit. If waiting is hopeless, there is only one attempt: a client's
-   * requests are handled in order, so requests for other partitions would wait behind this one.
+   * Calls `attempt` for the partition's leader. Attempts that definitely had no effect are retried until the deadline.
+   * If the segment is known to be unavailable, the call fails after one attempt. A client's requests are handled in
+   * order, so waiting would block its requests for other partitions.
    *
-   * The first attempt begins before this returns, if the partition is known.
+   * If the partition is in local metadata, the first attempt starts synchronously.
    *
-   * @param attempt Never throws, but may reject.
-   * @param options `isRead`: the call changes nothing, so it is repeated if its reply is lost.
+   * @param attempt May reject, but must not throw synchronously.
+   * @param options `isRead` marks a call without side effects, which is also retried if its response is lost.
    * @throws {UnknownTopicError}
-   * @throws {UnavailableError} if nothing was done.
-   * @throws {OutcomeUnknownError} if the call was sent, and the connection or the time ended before the reply.
+   * @throws {UnavailableError} if the call had no effect.
+   * @throws {OutcomeUnknownError} if the call was sent, but timed out or lost its connection.
    */
   callLeader<T>(
     partition: string,
@@ -242,14 +242,14 @@ export class Routes {
     return this.#callOnce(call, segment, REQUEST_TIMEOUT_MS, () => this.#callAgain(call, segment));
   }
 
-  /** Calls `otherwise` if the leader has certainly done nothing. */
+  /** Makes one attempt, and calls `otherwise` if it definitely had no effect. */
   #callOnce<T, Other>(
     { partition, attempt, isRead }: LeaderCall<T>,
     segment: SegmentInfo,
     timeoutMs: number,
     otherwise: () => Promise<Other>,
   ): Promise<T | Other> {
-    // In the same event loop turn as the look at metadata: see `awaitDrained` in membership/availability_announcer.ts.
+    // Must be in the same turn as the metadata lookup. See `awaitDrained` in `availability_announcer.ts`.
     this.forwarded.begin(segment.leader);
     return attempt(segment, timeoutMs).then<T | Other, T | Other>((done) => {
       this.forwarded.end(segment.leader);
@@ -263,7 +263,7 @@ export class Routes {
     });
   }
 
-  /** Calls leader after leader. `last`: the segment whose leader was asked already. */
+  /** The retry loop. `last` is the segment of the previous attempt, if there was one. */
   async #callAgain<T>(call: LeaderCall<T>, last: SegmentInfo | null): Promise<T> {
     const { partition, isRead, deadlineMs } = call;
     for (let failures = 1;; failures++) {
@@ -274,7 +274,7 @@ export class Routes {
           throw unavailable(
             partition,
             last,
-            isRead ? "has not answered for" : "has taken nothing for",
+            isRead ? "has not responded for" : "has not accepted writes for",
           );
         }
         await this.#changeFor(partition, last.leader, { failures, deadlineMs });
@@ -286,7 +286,7 @@ export class Routes {
         throw unavailable(
           partition,
           segment,
-          isRead ? "did not answer within" : "did not take it within",
+          isRead ? "did not respond within" : "did not accept the request within",
         );
       }
       const done = await this.#callOnce(call, segment, timeoutMs, () => Promise.resolve(null));
@@ -300,9 +300,8 @@ export class Routes {
   }
 
   /**
-   * Waits until another call may succeed: metadata has changed, the leader is connected again, or some time has passed.
-   * Requests for thousands of partitions may wait for one dead node. If each of them tried it all the time, no processor
-   * would be left for the recovery of these partitions.
+   * Waits for a metadata change, a reconnect to the leader, or the backoff. Requests for thousands of partitions may be
+   * waiting for one failed node. If they all retried continuously, they would starve the recovery of those partitions.
    */
   #changeFor(
     partition: string,
@@ -316,7 +315,7 @@ export class Routes {
       this.#awaited.add(leader);
       this.peers.connected(leader).then(() => {
         this.#awaited.delete(leader);
-        // Otherwise its address has changed, or it was removed.
+        // The promise also resolves if the node's address changed or the node was removed.
         if (this.peers.isConnected(leader)) this.#metadata.wakeAll();
       });
     }
@@ -324,10 +323,10 @@ export class Routes {
     return this.#metadata.changeOf(partition, Math.min(RETRY_AWAY_MS, leftMs));
   }
 
-  /** Whether a majority of its replicas was heard recently. Without one it can't continue or be sealed. */
+  /** Whether there was recent contact with a majority of the replicas. Both appends and recovery need a majority. */
   #mayHaveMajority({ replicas }: SegmentInfo): boolean {
     const sinceMs = this.#clock.nowMs() - REQUEST_TIMEOUT_MS;
-    if (this.#startMs > sinceMs) return true; // after a start, not all nodes have been heard yet
+    if (this.#startMs > sinceMs) return true; // just started, so contact times are incomplete
     const heard = replicas.filter((id) =>
       id === this.nodeId || this.peers.lastContactMs(id) > sinceMs
     );
@@ -335,21 +334,21 @@ export class Routes {
   }
 
   /**
-   * Updates metadata to everything that is committed by now.
+   * Refreshes local metadata to include all committed commands. `why` prefixes the error message.
    *
-   * @throws {UnavailableError} if no majority answers.
+   * @throws {UnavailableError} if a quorum doesn't respond.
    */
   async refresh(why: string): Promise<void> {
     await this.#metadata.refresh().catch((error) => {
-      throw new UnavailableError(`${why}, and ${error.message}`);
+      throw new UnavailableError(`${why}; ${error.message}`);
     });
   }
 
   /**
-   * Returns the partition. If this node doesn't know it, it refreshes metadata first: the partition may just have been
-   * registered through another node.
+   * Returns the partition. If it is not in local metadata, refreshes first, because it may just have been created
+   * through another node.
    *
-   * @param id The partition must have this id; `null`: any id.
+   * @param id The expected topic id, or `null` for any.
    * @throws {UnknownTopicError | TopicRecreatedError}
    */
   async mustFindPartition(partition: string, id: string | null = null): Promise<PartitionInfo> {
@@ -357,7 +356,7 @@ export class Routes {
     const known = this.partitionNow(partition);
     if (known && isMeant(known)) return known;
     await this.refresh(
-      `partition ${partition} is not known here${id === null ? "" : ` with the id ${id}`}`,
+      `partition ${partition}${id === null ? "" : ` with topic id ${id}`} is unknown on this node`,
     );
     const found = this.partitionNow(partition);
     if (!found) throw new UnknownTopicError(partition);
@@ -366,12 +365,12 @@ export class Routes {
   }
 }
 
-/** Whether this node has refused something since it doesn't lead the segment (any more). */
+/** Whether a local error means that this node is not the segment's leader. */
 export function isNotLeading(error: unknown): boolean {
   return error instanceof NotLeaderError || error instanceof SegmentClosedError;
 }
 
-/** `null`: this node doesn't lead the segment (any more), and has done nothing. */
+/** Maps a not-leader error to `null`. */
 export async function ifLeading<T>(done: Promise<T | null>): Promise<T | null> {
   try {
     return await done;
@@ -381,7 +380,7 @@ export async function ifLeading<T>(done: Promise<T | null>): Promise<T | null> {
   }
 }
 
-/** Whether a call that has failed like this may be made again. */
+/** Whether the error guarantees that the call had no effect, so that it is safe to retry. */
 function wasCertainlyNotDone(error: unknown): boolean {
   return isNotLeading(error) || error instanceof PeerUnavailableError ||
     error instanceof OverloadedError ||
@@ -392,12 +391,12 @@ function isResponseLost(error: unknown): boolean {
   return error instanceof ConnectionLostError || error instanceof CallTimeoutError;
 }
 
-/** What a client is told of a call that has failed otherwise. */
+/** Maps the error of a call that can't be retried to the error for the client. */
 function asRequestError(error: unknown, partition: string, segment: SegmentInfo): unknown {
   if (isResponseLost(error)) {
     return new OutcomeUnknownError(
-      `node ${segment.leader}, which leads segment ${segment.number} of ${partition}, did not answer: ` +
-        `it may or may not have been done (${(error as Error).message})`,
+      `node ${segment.leader}, the leader of segment ${segment.number} of ${partition}, did not respond; ` +
+        `the request may or may not have been applied (${(error as Error).message})`,
     );
   }
   return error;
@@ -405,7 +404,7 @@ function asRequestError(error: unknown, partition: string, segment: SegmentInfo)
 
 function unavailable(partition: string, segment: SegmentInfo, what: string): UnavailableError {
   return new UnavailableError(
-    `node ${segment.leader}, which leads segment ${segment.number} of ${partition}, ${what} ` +
-      `${REQUEST_TIMEOUT_MS} ms: is it running and connected to a majority? Nothing was done`,
+    `node ${segment.leader}, the leader of segment ${segment.number} of ${partition}, ${what} ` +
+      `${REQUEST_TIMEOUT_MS} ms; the request was not applied: check that the node is running and can reach a majority`,
   );
 }

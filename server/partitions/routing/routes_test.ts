@@ -4,7 +4,7 @@ import { NO_JITTER } from "../../../tests/helpers/no_jitter.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { MemoryBudget, OutcomeUnknownError, UnavailableError } from "../../common/mod.ts";
 import type { Metadata, PartitionInfo, SegmentInfo } from "../../metadata/mod.ts";
-import { CallTooLongError, ConnectionLostError, PeerUnavailableError } from "../../rpc/mod.ts";
+import { CallTooLargeError, ConnectionLostError, PeerUnavailableError } from "../../rpc/mod.ts";
 import { Routes, type RoutesParts } from "./routes.ts";
 
 /** Routes of a node that knows one partition, which node 2 leads. */
@@ -74,8 +74,8 @@ Deno.test("Routes.callLeader() says when a write was certainly not done", async 
 Deno.test("Routes.callLeader() doesn't repeat what is too long for any node", async () => {
   const { clock, routes } = setUp();
   let asked = 0;
-  const attempt = () => (asked++, Promise.reject(new CallTooLongError("19 MiB")));
-  await assert.rejects(clock.settle(routes.callLeader("t", attempt)), CallTooLongError);
+  const attempt = () => (asked++, Promise.reject(new CallTooLargeError("19 MiB")));
+  await assert.rejects(clock.settle(routes.callLeader("t", attempt)), CallTooLargeError);
   assert.equal(asked, 1);
 });
 

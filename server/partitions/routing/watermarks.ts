@@ -1,5 +1,5 @@
 /**
- * How far a partition may be read: up to its high watermark, or up to its last stable offset.
+ * The read limits of a partition: the high watermark and the last stable offset.
  *
  * @module
  */
@@ -14,17 +14,17 @@ import { inheritedTransactions, type Segments } from "../../replication/mod.ts";
 import type { Isolation, Patience, Watermarks } from "./messages.ts";
 
 /**
- * All that is known of a partition's transactions at one moment. ⛔ Take it before the read: a trim or a compaction may
- * remove the segments that say what was aborted, and the read may still bring the messages.
+ * A snapshot of a partition's watermarks and transaction state. ⛔ Take it before the read. Retention or compaction may
+ * remove the segments with the abort lists while the read still returns the aborted messages.
  */
 export interface PartitionView extends Watermarks, Patience {
   readonly partition: PartitionInfo;
   readonly open: SegmentInfo;
-  /** Of the segments before the open one. */
+  /** Aborted transactions in the sealed segments. */
   readonly aborted: readonly AbortedIn[];
 }
 
-/** What this node knows by itself: as the leader, from the leader's last message, or from metadata alone. */
+/** Builds a view from local state: the leader's own, the last replication message, or metadata alone. */
 export function viewOf(
   { segments }: { segments: Segments },
   partition: PartitionInfo,
@@ -47,7 +47,7 @@ export function viewOf(
   return { partition, open, aborted, highWatermark, transactions };
 }
 
-/** Offset of the first message of an open transaction, or the high watermark. */
+/** Returns the first offset of the oldest open transaction, or the high watermark if there is none. */
 export function lastStableOffsetOf(
   { highWatermark, transactions: { firstUnstableOffset } }: Watermarks,
 ): number {
@@ -56,7 +56,7 @@ export function lastStableOffsetOf(
     : Math.min(highWatermark, firstUnstableOffset);
 }
 
-/** Where the partition ends at a reader's isolation level. */
+/** Returns the high watermark or the last stable offset, depending on the isolation level. */
 export function visibleEndOffsetOf(committed: Watermarks, { isUncommitted }: Isolation): number {
   return isUncommitted ? committed.highWatermark : lastStableOffsetOf(committed);
 }

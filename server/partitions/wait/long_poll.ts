@@ -1,5 +1,5 @@
 /**
- * Long poll, for all protocols: looks at partitions, and again when they have grown, until there is enough.
+ * The long poll for all protocols. It reads partitions, and reads them again on new data until the request is satisfied.
  *
  * @module
  */
@@ -7,71 +7,71 @@
 import type { Clock } from "../../../world/mod.ts";
 import type { Isolation } from "../routing/messages.ts";
 
-/** Shortest pause between two looks that bring nothing new, milliseconds. It prevents a busy loop, whatever ends the waits. */
+/** Minimum delay between two unsatisfied polls, in milliseconds. It prevents a busy loop on spurious wakeups. */
 const PAUSE_MS = 10;
 
-/** What a caller waits for: entries from `offset` on. */
+/** A partition and the offset at which the caller is waiting for data. */
 export interface DataWaitTarget extends Isolation {
   readonly partition: string;
   readonly offset: number;
 }
 
-/** A wait for new entries. */
+/** A cancelable wait for new data. */
 export interface DataWait {
-  /** Resolves when one of the partitions has grown or changed, the time is up, or after `cancel`. Never rejects. */
+  /** Resolves on new data, a metadata change, the timeout or `cancel()`. Never rejects. */
   readonly done: Promise<void>;
   cancel(): void;
-  /** When it is done: the client should get its answer after the next look, since it may want to ask for more. */
+  /** If set once `done` resolves, the next poll is the last, so that the client can update its request. */
   readonly isLast?: boolean;
 }
 
-/** Options of `Broker.growth`. */
+/** Options for a {@link DataWait}. */
 export interface DataWaitOptions {
-  /** The client asks each node for the partitions that it leads, with one request: see `takeovers.ts`. */
+  /** Whether the client sends one request per leader, as Kafka clients do. See `takeovers.ts`. */
   readonly followsLeaders?: boolean;
 }
 
-/** What one look has found. */
+/** The result of one poll. */
 export interface Look {
-  /** That is enough, or there is nothing to wait for. */
+  /** Whether there is enough data, or nothing to wait for. */
   readonly isSatisfied: boolean;
-  /** There is something, and more is wanted. */
+  /** Whether the poll found some data, but not enough. */
   readonly isSome: boolean;
-  /** Where more would be. */
+  /** The offsets at which to wait for more data. */
   readonly places: readonly DataWaitTarget[];
-  /** Frees the memory of what was found, since there will be another look. */
+  /** Releases the result's memory. Called before the next poll. */
   readonly release?: (() => void) | undefined;
 }
 
-/** How to wait. */
+/** Options for {@link longPoll}. */
 export interface PollOptions {
   readonly clock: Clock;
-  /** Longest time for all waits, milliseconds. */
+  /** Maximum total wait, in milliseconds. */
   readonly waitMs: number;
-  /** Begins to wait, as `Broker.growth` does. */
+  /** Starts a wait for new data. */
   readonly growth: (places: readonly DataWaitTarget[], waitMs: number) => DataWait;
-  /** Resolves when the wait is over. The caller may cancel it. */
+  /** Awaits a wait. The implementation may cancel it. */
   readonly wait: (growth: DataWait) => Promise<void>;
-  /** Whether to wait no more. */
+  /** Whether to stop waiting. */
   readonly isOver: () => boolean;
 }
 
-/** Returns the last look. No memory is reserved during the waits. */
+/** Polls until satisfied or timed out, and returns the last result. No memory is reserved while it waits. */
 export async function longPoll<Found extends Look>(
   look: () => Promise<Found>,
   { clock, growth, isOver, wait, waitMs }: PollOptions,
 ): Promise<Found> {
   let deadlineMs = clock.nowMs() + waitMs;
-  /** When the first entries were found. */
+  /** Time at which data was first found. */
   let foundMs = Infinity;
   for (let rounds = 0;; rounds++) {
     const found = await look();
     const nowMs = clock.nowMs();
     if (found.isSatisfied || nowMs >= deadlineMs || isOver()) return found;
     found.release?.();
-    // A wait may end without new entries, for instance when a leader changes.
+    // A wait may end without new data, for example on a leader change.
     if (found.isSome || rounds > 0) {
-      // ⛔ Each look reads everything again. So the pauses double: there are a few, and not a hundred in a second.
+      // ⛔ Each poll rereads all data, so the delay doubles. Otherwise there could be 100 polls per second.
       if (found.isSome) foundMs = Math.min(foundMs, nowMs);
       const pauseMs = Math.max(PAUSE_MS, nowMs - foundMs);
       await wait(pause(clock, Math.min(deadlineMs - nowMs, pauseMs)));
@@ -82,13 +82,13 @@ export async function longPoll<Found extends Look>(
   }
 }
 
-/** The same wait, which also ends when one of the promises resolves. */
+/** Makes the wait also end when any of the promises resolves. */
 export function orArrival(growth: DataWait, arrivals: Iterable<Promise<void>>): DataWait {
   for (const arrival of arrivals) arrival.then(() => growth.cancel());
   return growth;
 }
 
-/** A wait for nothing but the time. */
+/** Returns a wait that ends only by timeout or cancellation. */
 function pause(clock: Clock, ms: number): DataWait {
   const { promise: done, resolve } = Promise.withResolvers<void>();
   const timer = clock.after(ms, resolve);

@@ -1,7 +1,7 @@
 /**
- * Waiting, for all protocols. `long_poll.ts` repeats a fetch until it has enough, and `watermark_watcher.ts` wakes it when a
- * high watermark or a last stable offset moves. `takeovers.ts` holds clients until a partition has a new leader. Uses `read/`
- * and `routing/`.
+ * Long polling for all protocols. `long_poll.ts` repeats a fetch until it is satisfied, and `watermark_watcher.ts` wakes
+ * it when a high watermark or last stable offset advances. `takeovers.ts` shortens the failover time for Kafka clients.
+ * Uses `read/` and `routing/`.
  *
  * @module
  */

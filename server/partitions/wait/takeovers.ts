@@ -1,13 +1,13 @@
 /**
- * Helps Kafka's clients when other nodes take over from one that has stopped or died. These clients send each request to the
- * partition's leader, and pause for 0.1 to 1 s after each answer that doesn't help them.
+ * Shortens failover for Kafka clients. They send each request to the partition's leader, and back off for 0.1 to 1 s
+ * after each unhelpful response.
  *
- * - They ask who leads as soon as their connection breaks, a moment before that is decided. So the answer waits for it.
- * - A consumer has one `Fetch` at a time at each node, which waits for 0.5 s by default. Until it ends, the consumer can't add
- *   a partition that this node has taken over, and its question who leads waits behind it. So on all nodes these waits are
- *   short for a while.
- * - If one answer moves a partition and lacks its old leader, librdkafka often drops the move together with that node, and
- *   asks again only after a second. So the node stays in the list for a while.
+ * - Clients request metadata as soon as a connection breaks, just before the new leader is chosen. The response is
+ *   therefore delayed until the failover completes.
+ * - A consumer has one `Fetch` in flight per node, which waits 0.5 s by default. Until it returns, the consumer can't add
+ *   a moved partition, and its metadata request is queued behind it. All nodes therefore shorten these waits briefly.
+ * - If one response both moves a partition and omits the old leader, librdkafka often discards the move and retries only
+ *   after a second. The old leader therefore stays in the broker list briefly.
  *
  * @module
  */
@@ -18,36 +18,36 @@ import type { Peers } from "../../rpc/mod.ts";
 import type { WatermarkWatcher } from "./watermark_watcher.ts";
 
 /**
- * Questions about leaders wait until so long after the connection to the old one broke, milliseconds. ⛔ Not each of them
- * for so long: a partition may stay without a leader, and the client's requests for others wait behind its question.
+ * Maximum delay of metadata responses, in milliseconds. ⛔ It is measured from the leader's disconnect, not per request.
+ * A partition may stay leaderless, and the client's other requests are queued behind its metadata request.
  */
 export const SUCCESSOR_MS_MAX = 500;
-/** How often they look whether the old leader is connected again, milliseconds. */
+/** Interval at which a delayed request checks whether the old leader has reconnected, in milliseconds. */
 const LOOK_MS = 20;
-/** A lost node stays in the list of nodes for so long, milliseconds. */
+/** Time for which a disconnected node stays in the broker list, in milliseconds. */
 export const LISTED_MS = 3000;
 
-/** What it is made from. */
+/** Dependencies of {@link Takeovers}. */
 export interface TakeoversParts {
   readonly clock: Pick<Clock, "nowMs">;
   readonly metadata: Pick<Metadata, "changeOf" | "state">;
   readonly peers: Pick<Peers, "disconnectedSinceMs">;
   readonly watermarkWatcher: Pick<WatermarkWatcher, "hurry">;
-  /** Whether the node isn't heard, or has said that it stops. */
+  /** Whether the node is unresponsive or has announced its shutdown. */
   readonly isLeaving: (node: number) => boolean;
 }
 
-/** One per node. */
+/** Tracks a node's view of ongoing failovers. The Kafka protocol consults it for metadata responses. */
 export class Takeovers {
   readonly #parts: TakeoversParts;
-  /** How many partitions each node led after the last change. */
+  /** Number of partitions that each node led at the last metadata change. */
   readonly #leads: Map<number, number> = new Map();
 
   constructor(parts: TakeoversParts) {
     this.#parts = parts;
   }
 
-  /** Resolves when the partition has another leader, if it has just lost one. Otherwise, or if that takes long, without. */
+  /** If the partition's leader has just disconnected, waits up to {@link SUCCESSOR_MS_MAX} for a new leader. */
   async awaitSuccessor(partition: string): Promise<void> {
     const { clock, metadata, peers } = this.#parts;
     for (;;) {
@@ -55,20 +55,20 @@ export class Takeovers {
       if (known === undefined) return;
       const { leader, replicas } = openSegmentOf(known);
       const leftMs = peers.disconnectedSinceMs(leader) + SUCCESSOR_MS_MAX - clock.nowMs();
-      // Nobody takes over from the only replica.
+      // A partition with a single replica can't fail over.
       if (leftMs === Infinity || leftMs < 1 || replicas.length === 1) return;
       await metadata.changeOf(partition, Math.min(leftMs, LOOK_MS));
     }
   }
 
-  /** Whether clients are still told of a node that this one has no connection to. */
+  /** Whether a disconnected node should still appear in the broker list. */
   isListed(node: number): boolean {
     const { clock, peers } = this.#parts;
     const lostMs = clock.nowMs() - peers.disconnectedSinceMs(node);
     return lostMs >= 0 && lostMs < LISTED_MS;
   }
 
-  /** Call it after each change of metadata. */
+  /** Must be called after each metadata change. */
   changed(): void {
     const { watermarkWatcher, isLeaving, metadata: { state: { leads, nodes } } } = this.#parts;
     for (const id of nodes.keys()) {

@@ -1,7 +1,7 @@
 /**
- * Wakes fetches that wait for a partition to grow. If this node leads the partition, its writer reports new entries.
- * Otherwise this node keeps one call open at the leader, for all who wait here. Readers of committed messages wait for the
- * last stable offset, so the two kinds are watched apart.
+ * Wakes fetches that are waiting for new data. On the leader, the segment writer reports new messages. Any other node
+ * keeps one long poll open to the leader, shared by all its waiting fetches. The two isolation levels are tracked
+ * separately, because `read_committed` consumers wait for the last stable offset.
  *
  * @module
  */
@@ -24,27 +24,27 @@ import type { Routes } from "../routing/routes.ts";
 import type { Metrics } from "../../metrics/mod.ts";
 
 /**
- * How long one call waits at the leader, milliseconds. A call stays open for that long after its clients have gone, and a
- * partition that this node leads is watched for as long: mostly they wait again soon.
+ * Duration of a long poll to the leader, in milliseconds. A partition, local or remote, stays watched for up to this
+ * long after its last fetch ends, because clients usually fetch again soon.
  */
 const REMOTE_POLL_MS = 5000;
-/** A shorter wait ends on time, a longer one soon after that. */
+/** Timeouts below this value use a precise timer. Longer ones share coarse timers, and may fire slightly late. */
 const SHORT_MS = 100;
-/** Pause after a failed call, unless metadata changes before, milliseconds. */
+/** Backoff after a failed RPC, unless metadata changes first, in milliseconds. */
 const RETRY_MS = 50;
-/** Calls that wait at other nodes at the same time. Each one uses one of a connection's call slots. */
+/** Maximum number of concurrent long polls to other nodes. Each uses one RPC slot of its connection. */
 export const REMOTE_POLLS_MAX = 4096;
-/** Polling interval for partitions without a waiting call, milliseconds. */
+/** Polling interval for partitions beyond {@link REMOTE_POLLS_MAX}, in milliseconds. */
 const POLL_MS = 1000;
-/** After a takeover, clients that follow leaders have found this node within so long, milliseconds. */
+/** Time that Kafka clients need to find the new leader after a failover, in milliseconds. */
 export const POST_FAILOVER_PERIOD_MS = 1500;
-/** Their longest wait meanwhile, milliseconds. */
+/** Maximum wait of their fetches during that period, in milliseconds. */
 export const POST_FAILOVER_WAIT_MS = 40;
 
-/** One waiting fetch. It may wait for several partitions. */
+/** The wait of one fetch, for one or more partitions. */
 export class WatermarkWait {
   /**
-   * Resolves when there may be more entries. Also when the time is up, when a partition's metadata changed, and after
+   * Resolves when there may be new data. It also resolves on timeout, on a change of a partition's metadata, and on
    * {@link cancel}.
    */
   readonly done: Promise<void>;
@@ -54,7 +54,7 @@ export class WatermarkWait {
   isLast = false;
   #resolve!: () => void;
   #timer: Timer | null = null;
-  /** Where it waits. */
+  /** The partitions that this wait is registered with. */
   readonly #watched: WatchedPartition[] = [];
   #hasEnded = false;
 
@@ -67,12 +67,12 @@ export class WatermarkWait {
     return this.#hasEnded;
   }
 
-  /** Waits for an entry at `offset`, too. */
+  /** Registers the wait for a message at `offset` in a partition. */
   add(watched: WatchedPartition, offset: number): void {
     this.#watched.push(watched);
-    // A request may name a partition twice.
+    // A request may list a partition twice.
     watched.waits.set(this, Math.min(offset, watched.waits.get(this) ?? Infinity));
-    // The partition may have grown since the caller's fetch.
+    // New data may have arrived since the caller's fetch.
     if (offset < watched.end) this.cancel();
   }
 
@@ -81,7 +81,7 @@ export class WatermarkWait {
     this.#timer = timers.after(timeoutMs, () => this.cancel());
   }
 
-  /** Ends the wait immediately. Does nothing if it has ended. */
+  /** Ends the wait immediately. Idempotent. */
   cancel(): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
@@ -91,14 +91,14 @@ export class WatermarkWait {
   }
 }
 
-/** A partition's open segment, and the fetches that wait for it to grow. */
+/** A partition's open segment, and the fetches that are waiting for new data in it. */
 class WatchedPartition {
-  /** The known end applies to this segment only: the partition may have been re-created. */
+  /** `end` is valid only for this segment, because the topic may be re-created. */
   readonly segment: SegmentInfo | undefined;
   readonly isUncommitted: boolean;
-  /** Entries before this offset are known to be there for these readers. */
+  /** The highest known readable end offset at this isolation level. */
   end = 0;
-  /** Waits with their offsets, all at or after `end`. */
+  /** The offset that each wait is waiting for. All are at or above `end`. */
   readonly waits: Map<WatermarkWait, number> = new Map();
 
   constructor(segment: SegmentInfo | undefined, isUncommitted: boolean) {
@@ -106,7 +106,7 @@ class WatchedPartition {
     this.segment = segment;
   }
 
-  /** Sets the high watermark, and wakes those who wait for an entry before it. */
+  /** Advances the end offset, and wakes the waits below it. */
   advance(end: number): void {
     if (end <= this.end) return;
     this.end = end;
@@ -118,13 +118,13 @@ class WatchedPartition {
   }
 }
 
-/** One per node. */
+/** Owns a node's waiting fetches, and the long polls to remote leaders that serve them. */
 export class WatermarkWatcher {
   readonly #routes: Routes;
   readonly #clock: Clock;
-  /** A consumer waits anew after each message. */
+  /** Shared, because a tailing consumer starts a new wait after each message. */
   readonly #timers: SharedTimers;
-  /** For readers of committed messages, and for those of all. */
+  /** The watched partitions for `read_committed` and `read_uncommitted`, respectively. */
   readonly #committed: Map<string, WatchedPartition> = new Map();
   readonly #uncommitted: Map<string, WatchedPartition> = new Map();
   #asks = 0;
@@ -133,9 +133,9 @@ export class WatermarkWatcher {
   readonly metrics: Metrics = [
     {
       limit: "remote_waits",
-      what: "long polls that it forwards to other leaders",
-      advice: "At the limit its consumers get new messages up to a second late. " +
-        "Add nodes to its zone, or let some consumers read at the leaders",
+      what: "long polls forwarded to other leaders",
+      advice: "At the limit, consumers receive new messages up to one second late. " +
+        "Add nodes to the zone, or have some consumers fetch from the leaders",
       max: REMOTE_POLLS_MAX,
       use: () => ({ used: this.#asks }),
     },
@@ -151,19 +151,19 @@ export class WatermarkWatcher {
     return this.#isClosed;
   }
 
-  /** Number of waits for all partitions. */
+  /** Total number of waits across all partitions. */
   get size(): number {
     let size = 0;
     for (const watched of this.#allWatched()) size += watched.waits.size;
     return size;
   }
 
-  /** Waits until the partition has a committed entry at `offset`, or the time is up. The partition must exist. */
+  /** Waits until the partition has a committed message at `offset`, or the timeout. The partition must exist. */
   wait(partition: string, offset: number, timeoutMs: number): WatermarkWait {
     return this.waitForAny([{ partition, offset }], timeoutMs);
   }
 
-  /** The same until one of the partitions has such an entry. */
+  /** Like {@link wait}, for the first of several partitions. */
   waitForAny(
     places: readonly DataWaitTarget[],
     timeoutMs: number,
@@ -182,7 +182,7 @@ export class WatermarkWatcher {
     return wait;
   }
 
-  /** A partition was taken over: ends the waits of clients that follow leaders, and keeps their next ones short. */
+  /** Called on a failover. Ends the waits of clients that follow leaders, and shortens their next waits. */
   hurry(): void {
     const nowMs = this.#clock.nowMs();
     const wasWaitShortened = nowMs < this.#shortWaitsUntilMs;
@@ -218,7 +218,7 @@ export class WatermarkWatcher {
     return watched;
   }
 
-  /** ⛔ While nobody waited, this node may have lost its lease, and with that the news of the partition's growth. */
+  /** ⛔ Whether the entry still gets updates. This node may have lost its lease while no fetch was waiting. */
   #isFollowed(partition: string, { segment, waits }: WatchedPartition): boolean {
     if (waits.size > 0 || segment?.leader !== this.#routes.nodeId) return true;
     const led = this.#routes.segments.led(partition);
@@ -226,8 +226,8 @@ export class WatermarkWatcher {
   }
 
   /**
-   * Reports the readable end of a partition that this node leads. Called in every commit cycle, so it is cheap if
-   * nobody waits.
+   * Reports the readable end offset of a partition that this node leads. Called on every commit, so it must be cheap
+   * when no fetch is waiting.
    */
   grown(partition: string, end: number, lastStableOffset: number = end): void {
     if (this.#uncommitted.size > 0) this.#uncommitted.get(partition)?.advance(end);
@@ -236,15 +236,15 @@ export class WatermarkWatcher {
     }
   }
 
-  /** Ends all waits. Later ones end at once. */
+  /** Ends all waits. Later waits end immediately. */
   close(): void {
     this.#isClosed = true;
     for (const watched of this.#allWatched()) watched.wakeAll();
   }
 
-  /** Runs as long as there are waits and the partition's open segment is the same. */
+  /** Watches the partition for as long as it has waits and its open segment is unchanged. */
   async #follow(partition: string, watched: WatchedPartition): Promise<void> {
-    await undefined; // the caller adds the first wait after this call
+    await undefined; // let the caller add the first wait
     let change: Promise<void> | null = null;
     while (watched.waits.size > 0 && !this.#isClosed) {
       const { segment } = watched;
@@ -260,7 +260,7 @@ export class WatermarkWatcher {
     if (all.get(partition) === watched) all.delete(partition);
   }
 
-  /** Gets the high watermark from the segment's leader, and waits for it to grow. `change`: of metadata. */
+  /** Gets the high watermark from the leader and waits for it to advance. `change` resolves on a metadata change. */
   async #news(
     partition: string,
     { change, segment, watched }: {
@@ -277,13 +277,13 @@ export class WatermarkWatcher {
     if (watched.waits.size === 0) return;
     if (segment.leader === nodeId) {
       const led = segments.led(partition);
-      // The segment isn't open yet, or no longer: wait for metadata, or for its opening.
+      // The segment is not yet open, or already closed. Retry after a metadata change or the backoff.
       if (led?.number !== segment.number) return await this.#routes.changeOf(partition, RETRY_MS);
-      // ⛔ Without a lease another node may lead the partition by now, so this node doesn't know its end. The waiting
-      // fetches run again and report that.
+      // ⛔ Without a lease, another node may have become leader, so the local high watermark may be stale. Wake the
+      // fetches, which then retry and report the error.
       if (!led.writer.hasLease) return watched.wakeAll();
       this.grown(partition, led.readableEndOffset, led.lastStableOffset);
-      return await change; // meanwhile `grown` is called
+      return await change; // the writer reports new data in the meantime
     }
     if (this.#asks < REMOTE_POLLS_MAX) {
       return await this.#ask(partition, { segment, watched, waitMs: REMOTE_POLL_MS });
@@ -293,7 +293,7 @@ export class WatermarkWatcher {
     if (watched.end === end) await this.#routes.changeOf(partition, POLL_MS);
   }
 
-  /** One call to the segment's leader. */
+  /** Sends one long poll to the segment's leader. */
   async #ask(
     partition: string,
     { segment, watched, waitMs }: {
@@ -304,7 +304,7 @@ export class WatermarkWatcher {
   ): Promise<void> {
     const { peers } = this.#routes;
     const followed = this.#routes.followed.of(this.#routes.partitionNow(partition)!);
-    // A woken consumer waits again at once. It would cost a second call to learn again what the last response said.
+    // A woken consumer waits again immediately. Start from the last response, which saves a round trip.
     const { committed } = followed;
     if (committed !== null) watched.advance(visibleEndOffsetOf(committed, watched));
     if (watched.waits.size === 0) return;
@@ -331,8 +331,8 @@ export class WatermarkWatcher {
 }
 
 /**
- * Serves another node's read at the leader. A request with a wait is the long poll of that node's watcher, which only wakes
- * clients. It learns how much is committed, and not that there is no more. So no majority has to confirm the response.
+ * Serves a leader read for another node. A request with `waitMs` is a long poll from that node's watcher, which only
+ * wakes clients. It needs a lower bound of the high watermark, not the exact end, so no leadership check is required.
  */
 export async function longPollAsLeader(
   { routes, watermarkWatcher }: { routes: Routes; watermarkWatcher: WatermarkWatcher },

@@ -1,5 +1,5 @@
 /**
- * The types of the API, for the console, the command line and tests. Nothing is loaded for them.
+ * Type-only exports of the HTTP API, for the console, the CLI and tests. Importing them loads no code.
  *
  * @module
  */

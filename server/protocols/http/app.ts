@@ -1,5 +1,5 @@
 /**
- * The HTTP application: all routes, and what holds for each of them.
+ * The HTTP application: all routes and the middleware that applies to them.
  *
  * @module
  */
@@ -33,19 +33,19 @@ import { topicRoutes } from "./topics.ts";
 import { transactionRoutes } from "./transactions.ts";
 import { userRoutes } from "./users.ts";
 
-const DESCRIPTION = "Reads and changes topics, messages and everything else of a Walrus cluster. " +
-  "Errors have the type `application/problem+json`, and a stable `code`.";
+const DESCRIPTION = "The HTTP API for producing, consuming and administering a Walrus cluster. " +
+  "Errors use the media type `application/problem+json` and have a stable `code`.";
 
-/** Everything but the login itself, the console's files, and what says how the node is. */
+/** Paths that require authentication: all except the login, the console's files, OpenAPI and the health checks. */
 const NEEDS_LOGIN = /^\/(v1\/(?!session$)|metrics$)/;
-/** Load balancers ask these by the name of the cluster, and the answers are no secret. */
+/** Health checks. They skip all checks, because load balancers use any host name and the responses are public. */
 const IS_HEALTH = /^\/(live|ready)$/;
-/** The only route that reads its body line by line. */
+/** The only route that streams its body line by line. */
 const TAKES_LINES = /^\/v1\/topics\/[^/]+\/messages$/;
 const SESSION_PATH = "/v1/session";
 const METRICS_PATH = "/metrics";
 const METHODS = ["GET", "POST", "PUT", "PATCH", "DELETE"];
-/** Headers of all responses, unless a route has its own. As OWASP's sheet for REST has it. */
+/** Default response headers, from OWASP's REST Security Cheat Sheet. A route can override them. */
 const HEADERS = {
   "cache-control": "no-store",
   "content-security-policy": "default-src 'none'; frame-ancestors 'none'",
@@ -54,17 +54,17 @@ const HEADERS = {
   "x-content-type-options": "nosniff",
 };
 
-/** Makes the application. One per node. */
+/** Creates the node's HTTP application. */
 export function makeApp(parts: HttpParts): App {
   const app = newApp();
-  /** Finds out who asks, and returns why the request is refused, or `null`. */
+  /** Authenticates a request. Returns the error to reject it with, or `null`. */
   const admit = async (context: Context<AppEnv>): Promise<unknown> => {
     try {
       const { path, raw: request } = context.req;
       if (IS_HEALTH.test(path)) return null;
       const access = await accessOf(request, context.env.session);
       context.set("access", access);
-      // Who logs in shows a password, also where everybody may do something.
+      // A login carries a password, so it is not treated as anonymous access.
       const isLogin = path === SESSION_PATH && request.method === "POST";
       const isPublic = path === METRICS_PATH && parts.hasPublicMetrics;
       const mustLogIn = access.mustLogIn && !isPublic;
@@ -72,24 +72,24 @@ export function makeApp(parts: HttpParts): App {
       const loginOrigin = isLogin ? request.headers.get("origin") : loginOriginOf(request);
       const refusal = rejectionOf(request, { isOpen, loginOrigin, ...parts.names() });
       if (refusal !== null || !mustLogIn || !NEEDS_LOGIN.test(path)) return refusal;
-      return new UnauthenticatedError("log in first: curl -u NAME:PASSWORD");
+      return new UnauthenticatedError("authentication required: use curl -u NAME:PASSWORD");
     } catch (error) {
       return error;
     }
   };
-  /** Returns an error if the query has something else. A misspelled `dryRun` would change what the request does. */
+  /** Rejects unknown query parameters. Ignoring a misspelled `dryRun` would change what the request does. */
   const unknownParameterOf = (request: HonoRequest): HttpError | null => {
     const [route] = routesOf(app, request.method, request.path);
     const known = parameters.get(`${route?.method} ${route?.path}`);
     const unknown = Object.keys(request.query()).filter((name) => known?.includes(name) === false);
     if (known === undefined || unknown.length === 0) return null;
-    const hint = known.length === 0 ? "this request has none" : `use ${known.join(", ")}`;
-    const detail = `there is no parameter ${unknown.join(", ")} here: ${hint}`;
+    const hint = known.length === 0 ? "this route takes no parameters" : `use ${known.join(", ")}`;
+    const detail = `unknown query parameter ${unknown.join(", ")}: ${hint}`;
     return new HttpError(400, "invalidRequest", detail);
   };
   app.use(async (context, next) => {
     const { req } = context;
-    // ⛔ Not for strangers, who may ask for everything else: it reads the body.
+    // ⛔ Read the body only on protected paths, because unauthenticated clients can request all others.
     const isServed = NEEDS_LOGIN.test(req.path);
     const refusal = await admit(context) ?? unknownParameterOf(req) ?? rejectionOfEncoding(req) ??
       refusalOfLines(req) ??
@@ -98,7 +98,7 @@ export function makeApp(parts: HttpParts): App {
     if (refusal === null) await next();
     else context.res = failureResponse(refusal, context);
     for (const [name, value] of Object.entries(HEADERS)) {
-      // Not with `context.header`, which makes another response.
+      // Avoid `context.header`, which creates a new response.
       if (!context.res.headers.has(name)) context.res.headers.set(name, value);
     }
   });
@@ -108,10 +108,10 @@ export function makeApp(parts: HttpParts): App {
       ", ",
     );
     if (allowed === "") {
-      const detail = `${req.path} is not here: see /openapi.json`;
+      const detail = `no route for ${req.path}: see /openapi.json`;
       return problemResponse(new HttpError(404, "notFound", detail));
     }
-    const detail = `${req.method} is not possible here: use ${allowed}`;
+    const detail = `method ${req.method} is not allowed: use ${allowed}`;
     const response = problemResponse(new HttpError(405, "methodNotAllowed", detail));
     response.headers.set("allow", allowed);
     return response;
@@ -133,55 +133,55 @@ export function makeApp(parts: HttpParts): App {
   app.route("/", metricRoutes(parts));
   app.route("/", userRoutes());
   app.route("/", healthRoutes(parts));
-  // ⛔ Strangers may ask for it, and it takes up to a tenth of a second to make.
+  // ⛔ Cache the document. It requires no authentication and takes up to 100 ms to generate.
   let document: ReturnType<typeof openApiOf> | null = null;
   app.get("/openapi.json", (context) => context.json(document ??= openApiOf(app)));
   app.openAPIRegistry.registerComponent("securitySchemes", "basic", {
     type: "http",
     scheme: "basic",
-    description: "Name and password of a user",
+    description: "Username and password",
   });
   const parameters = parametersOf(app);
   return app;
 }
 
-/** The response for an error of any route. A bug ends only its request, with status 500. */
+/** Maps an error from any route to a response. A bug fails only its own request, with status 500. */
 function failureResponse(error: unknown, context: Context<AppEnv>): Response {
   context.env.session.client.guard.reportIfBug(error);
   return problemResponse(error);
 }
 
-/** The OpenAPI document, made from what checks the requests. */
+/** Generates the OpenAPI document from the schemas that validate the requests. */
 export function openApiOf(app: App): ReturnType<App["getOpenAPI31Document"]> {
   return app.getOpenAPI31Document({
     openapi: "3.1.0",
     info: { title: "Walrus", version: "1", description: DESCRIPTION },
-    // Either is enough: an open cluster needs no login.
+    // Authentication is optional, because an open cluster requires none.
     security: [{ basic: [] }, {}],
   });
 }
 
-/** ⛔ Log shippers may compress what they send. It would be stored like that, and look as if it had arrived. */
+/** ⛔ Rejects compressed bodies, which log shippers may send. Otherwise they would be silently stored undecoded. */
 function rejectionOfEncoding(request: HonoRequest): HttpError | null {
   const encoding = request.header("content-encoding") ?? "";
   const isPlain = encoding === "" || encoding.toLowerCase() === "identity";
   if (isPlain || request.raw.body === null) return null;
-  const detail = `this node unpacks no bodies: send it as it is, and not with ${encoding}`;
+  const detail = `unsupported Content-Encoding ${encoding}: send the body uncompressed`;
   return new HttpError(415, "unsupportedEncoding", detail);
 }
 
-/** ⛔ A body of lines has no limit. A route that reads its whole body would fill the node's memory. */
+/** ⛔ Rejects line streams on other routes. A stream has no size limit, so buffering it could exhaust memory. */
 function refusalOfLines(request: HonoRequest): HttpError | null {
   const hasLines = request.raw.body !== null &&
     mediaTypeOf(request.header("content-type")) === LINES_TYPE;
   if (!hasLines || TAKES_LINES.test(request.path)) return null;
   const detail =
-    `${request.path} doesn't take ${LINES_TYPE}: see /openapi.json for its Content-Type`;
+    `${request.path} does not accept ${LINES_TYPE}: see /openapi.json for its Content-Type`;
   return new HttpError(415, "invalidRequest", detail);
 }
 
 function routesOf(app: App, method: string, path: string): RouterRoute[] {
   const [handlers] = app.router.match(method, path);
-  // The others run for every request.
+  // The other handlers are middleware.
   return handlers.map(([[, route]]) => route).filter((route) => route.method === method);
 }

@@ -1,6 +1,6 @@
 /**
- * Appends the messages of HTTP requests, as record batches: one for each partition of a request, so its messages are
- * stored all or not at all; or many of them for a stream of lines.
+ * Appends the messages of HTTP requests as record batches. A request becomes one batch per partition, so the append to
+ * each partition is atomic. A line stream becomes a sequence of batches.
  *
  * @module
  */
@@ -17,46 +17,46 @@ import { explained, HttpError, problemOf } from "./problems.ts";
 import type { LinesPosition, MessagePosition } from "./schemas.ts";
 import { type RoutedMessage, tombstoneCopies, type TombstoneCopy } from "./tombstone_copies.ts";
 
-/** A request may be longer than its batch, by its other fields, bytes. */
+/** Headroom between the maximum batch size and the frame limit, for the request's other fields, in bytes. */
 const BATCH_HEAD_BYTES = 64 * 1024;
-/** A batch of lines is sent when it has so many bytes, or when nothing more has arrived. */
+/** Target size of a batch of lines, in bytes. A smaller batch is sent if no more input is available. */
 const LINES_BATCH_BYTES = 256 * 1024;
-/** ⛔ Each line has taken a line feed, too. An endless stream of lines would seem to fill the memory with them. */
+/** ⛔ Count each line's line feed as released memory, too. Otherwise the accounting of a long stream would leak. */
 const LINE_END_BYTES = 1;
-/** Batches of lines that are on their way. */
+/** Maximum number of in-flight batches per line stream. */
 const LINES_BATCHES_MAX = 8;
-/** What a line takes in its batch besides its own bytes, at most. */
+/** Maximum record overhead per line, in bytes. */
 const LINE_HEAD_BYTES_MAX = 24;
 
-/** The code if an `Idempotency-Key` came with other messages before. */
+/** Error code for an `Idempotency-Key` that was already used with different messages. */
 const KEY_REUSED = "idempotencyKeyReused";
 
-/** What appends need. */
+/** Dependencies of the append functions. */
 export interface AppendParts {
   readonly broker: Broker;
   readonly clock: Clock;
   readonly crc32c: Crc32c;
   readonly maxFrameBytes: number;
-  /** Differs from connection to connection: see `PartitionChooser.forConnection`. */
+  /** A number that identifies the connection. See `PartitionChooser.forConnection`. */
   readonly connection: number;
 }
 
 /** A message to append. */
 export interface MessageToAppend extends Pick<Message, "headers" | "key" | "value"> {
-  /** Default: that of the key. */
+  /** Default: chosen by key. */
   readonly partition?: number | undefined;
 }
 
 /**
- * Appends messages, and returns the place of each.
+ * Appends messages and returns the partition and offset of each.
  *
- * @throws the partitions' error if nothing was stored; {@link HttpError} if some of them were.
+ * @throws the partition's error if nothing was stored, or {@link HttpError} after a partial write.
  */
 export async function appendMessages(
   parts: AppendParts,
   topic: string,
   { idempotencyKey, messages }: {
-    /** With the `Access.keyScope` of its user. */
+    /** Already qualified with the user's `Access.keyScope`. */
     idempotencyKey: string | undefined;
     messages: readonly MessageToAppend[];
   },
@@ -67,7 +67,7 @@ export async function appendMessages(
   const routed: RoutedMessage[] = [];
   for (const [index, { headers, key, partition, value }] of messages.entries()) {
     mustHaveValidHeaders(headers, { dateMs: timestampMs, index });
-    // The next attempt may come from another connection. It must find the same partition.
+    // A retry may arrive on another connection and must choose the same partition.
     const chosenBy = key ??
       (idempotencyKey ? new TextEncoder().encode(idempotencyKey) : null);
     const name = await partitionFor(parts, topic, { key: chosenBy, partition });
@@ -101,7 +101,7 @@ export async function appendMessages(
   return places;
 }
 
-/** @throws {HttpError} if a header that steers queues is invalid. `index`: the message's place in the request. */
+/** @throws {HttpError} if a queue control header is invalid. `index` is the message's index in the request. */
 export function mustHaveValidHeaders(
   headers: Message["headers"],
   { dateMs, index }: { dateMs: number; index: number },
@@ -116,8 +116,8 @@ export function mustHaveValidHeaders(
 }
 
 /**
- * ⛔ After the originals, which hide older values meanwhile. And without the `Idempotency-Key`: a repeated request needs only
- * the copies that are still missing, so its batches differ.
+ * Appends tombstone copies. ⛔ They must follow the originals, which shadow the older values in the meantime. They must
+ * not use the `Idempotency-Key`, because a retry writes only the missing copies and so has different batches.
  */
 async function appendCopies(
   parts: AppendParts,
@@ -133,20 +133,20 @@ async function appendCopies(
     for (const [offset, copy] of batch.entries()) writer.add({ ...copy, offset, timestampMs });
     return appendBatch(parts, { appends, partition, writer });
   })).catch((cause) => {
-    const detail = "the messages are stored, but a deleted key may still have a value in another " +
-      `partition (${problemOf(cause).detail}): repeat the deletion`;
+    const detail = "the messages were stored, but a deleted key may still have a value in " +
+      `another partition (${problemOf(cause).detail}): retry the delete`;
     throw new HttpError(504, "outcomeUnknown", detail, { cause });
   });
 }
 
-/** ⛔ Most errors say that nothing was done, and clients repeat the request. They would store the rest twice. */
+/** ⛔ Reports a partial write as `outcomeUnknown`. Other errors imply no write, so a retry would create duplicates. */
 function errorOf(
   errors: readonly unknown[],
   { all, stored }: { all: number; stored: number },
 ): unknown {
   const unknown = errors.find((error) => errorCodeOf(error) === "outcomeUnknown");
   if (unknown !== undefined || stored === 0) return unknown ?? errors[0];
-  // The key was used for other messages. Repeating the request changes nothing.
+  // The key was already used with different messages, so a retry cannot succeed.
   const conflict = errors.find((error) => problemOf(error).code === KEY_REUSED);
   if (conflict !== undefined) {
     return explained(conflict, `stored ${stored} of ${all} messages`);
@@ -155,19 +155,19 @@ function errorOf(
   return new HttpError(
     504,
     "outcomeUnknown",
-    `stored ${stored} of ${all} messages, but not those for other partitions (${code}: ${detail}): ` +
-      "repeat the request only if it has an Idempotency-Key",
+    `stored ${stored} of ${all} messages; other partitions failed (${code}: ${detail}): ` +
+      "retry only if the request has an Idempotency-Key",
     { cause: errors[0] },
   );
 }
 
-/** Appends each line as a message, while the lines arrive. @throws {HttpError} that says how many were stored. */
+/** Appends each line of a stream as a message. @throws {HttpError} with the number of lines that were stored. */
 export async function appendLines(
   parts: AppendParts,
   topic: string,
   { lines, onStored, partition: index }: {
     lines: AsyncIterable<Uint8Array>;
-    /** Called with the number of bytes that no longer take memory. */
+    /** Called with the number of body bytes that have been released. */
     onStored: (bytes: number) => void;
     partition: number | undefined;
   },
@@ -187,16 +187,16 @@ export async function appendLines(
   } catch (error) {
     await appender.end().catch(() => {});
     const cause = error instanceof RangeError
-      ? new TooLargeError(`a line has more than ${parts.maxFrameBytes} bytes`)
+      ? new TooLargeError(`a line exceeds ${parts.maxFrameBytes} bytes`)
       : error;
     const { place: { count }, storedBehind } = appender;
-    const more = storedBehind === 0 ? "" : `, and ${storedBehind} of those behind it`;
-    throw explained(cause, `${count} lines were stored before that${more}`);
+    const more = storedBehind === 0 ? "" : `, and ${storedBehind} after it`;
+    throw explained(cause, `${count} lines were stored before the error${more}`);
   }
   return appender.place;
 }
 
-/** Collects lines that arrive together. */
+/** Accumulates the lines of one stream into batches and pipelines their appends. */
 class LineAppender {
   readonly #parts: AppendParts;
   readonly #partition: string;
@@ -208,17 +208,17 @@ class LineAppender {
   #lines = 0;
   #bytes = 0;
   #failure: { error: unknown } | null = null;
-  /** Resolves when the last batch has its result, and all before it. */
+  /** Resolves when all batches sent so far have completed. */
   #counted: Promise<void> = Promise.resolve();
-  /** Where lines were stored until now, without a gap. */
+  /** The offset range of the lines that were stored before the first failure. */
   place: LinesPosition = { count: 0, partition: null, firstOffset: null, lastOffset: null };
-  /** Lines that were on their way when others before them were refused, and were stored. */
+  /** Number of lines that were in flight when an earlier batch failed, and were stored anyway. */
   storedBehind = 0;
 
   constructor(
     parts: AppendParts,
     { batchBytesMax, onStored, partition }: {
-      /** Larger batches are refused: only a line that is too long by itself may become one. */
+      /** Maximum batch size. Only a single oversized line can exceed it, and its batch is then rejected. */
       batchBytesMax: number;
       onStored: (bytes: number) => void;
       partition: string;
@@ -236,7 +236,7 @@ class LineAppender {
     if (this.#lines > 0 && withLine > this.#batchBytesMax) await this.#sendInTurn();
     if (this.#failure !== null) throw this.#failure.error;
     const { clock } = this.#parts;
-    // Lines that have arrived together are here before that.
+    // Lines that arrived in the same read are added before this callback runs.
     if (this.#lines === 0) clock.soon(() => this.#send());
     const place = { offset: this.#lines++, timestampMs: Math.round(clock.wallMs()) };
     this.#writer.addFields(place, [null, line]);
@@ -251,13 +251,13 @@ class LineAppender {
     if (this.#failure !== null) throw this.#failure.error;
   }
 
-  /** Resolves when another batch may follow. */
+  /** Sends the current batch and waits until another batch may be in flight. */
   async #sendInTurn(): Promise<void> {
     this.#send();
     while (this.#inFlight.size >= LINES_BATCHES_MAX) await Promise.race(this.#inFlight);
   }
 
-  /** ⛔ After a failure nothing more: whoever goes on behind the stored lines would have these twice. */
+  /** ⛔ Sends nothing after a failure. Otherwise a client that resumes after the stored lines would create duplicates. */
   #send(): void {
     if (this.#lines === 0 || this.#failure !== null) return;
     const [writer, count, bytes] = [this.#writer, this.#lines, this.#bytes];
@@ -265,7 +265,7 @@ class LineAppender {
     this.#lines = this.#bytes = 0;
     const batch = { appends: this.#appends, partition: this.#partition, writer };
     const sent = appendBatch(this.#parts, batch);
-    sent.catch(() => {}); // when it is its turn
+    sent.catch(() => {}); // handled below, in order
     const counted = this.#counted = this.#counted.then(() => sent).then((offset) => {
       if (this.#failure !== null) {
         this.storedBehind += count;
@@ -306,7 +306,7 @@ async function appendBatch(
   }
 }
 
-/** Finishes a batch. @throws {TooLargeError} if no node would take it. */
+/** Encodes a batch. @throws {TooLargeError} if it exceeds the frame limit. */
 export function encodeHttpBatch(
   parts: AppendParts,
   writer: BatchWriter,
@@ -315,7 +315,7 @@ export function encodeHttpBatch(
   return mustFit(writer.finish({ leaderEpoch: 0, crc32c: parts.crc32c, producer }), parts);
 }
 
-/** Returns the batch. @throws {TooLargeError} if no node would take it. */
+/** Returns the batch. @throws {TooLargeError} if it exceeds the frame limit. */
 export function mustFit(
   batch: Uint8Array,
   { maxFrameBytes }: { maxFrameBytes: number },
@@ -323,17 +323,17 @@ export function mustFit(
   const limitBytes = maxFrameBytes - BATCH_HEAD_BYTES;
   if (batch.length <= limitBytes) return batch;
   throw new TooLargeError(
-    `the messages have ${batch.length} bytes, and the limit is ${limitBytes}`,
+    `batch of ${batch.length} bytes exceeds the limit of ${limitBytes} bytes`,
   );
 }
 
-/** The error for a request whose `Idempotency-Key` came with another one before. */
+/** Returns the error for an `Idempotency-Key` that was already used with a different request. */
 export function keyReusedError(): HttpError {
-  const detail = "this Idempotency-Key came with other messages before: use a new one for these";
+  const detail = "this Idempotency-Key was already used with different messages: use a new key";
   return new HttpError(409, KEY_REUSED, detail);
 }
 
-/** The name of the partition for a message. Creates the topic, if the node's settings allow that. */
+/** Chooses the partition for a message. Creates the topic if auto-creation is enabled. */
 export async function partitionFor(
   { broker, connection }: AppendParts,
   topic: string,
@@ -349,8 +349,8 @@ export async function partitionFor(
 }
 
 /**
- * Makes a producer of its own for each key. Its leader recognizes a batch by its sequence number, so that follows from the
- * messages: others with the same key are refused.
+ * Derives a producer id from the idempotency key, and a sequence number from the messages. The leader then deduplicates
+ * a retry, and rejects different messages with the same key as out of order.
  */
 function producerOf(idempotencyKey: string, messages: readonly Message[]): BatchProducer {
   const content = createHash("sha256");
@@ -369,7 +369,7 @@ function producerOf(idempotencyKey: string, messages: readonly Message[]): Batch
   };
 }
 
-/** The first 64 bits. */
+/** Returns the first 64 bits of the digest. */
 function hashOf(hash: ReturnType<typeof createHash>): bigint {
   return hash.digest().readBigUInt64BE();
 }

@@ -1,6 +1,6 @@
 /**
- * Routes that carry Kafka's record batches, for programs that move many messages. The node does no work per message,
- * as it must for JSON. A request is for one partition, so a slow or unavailable partition delays no other.
+ * Routes that carry Kafka record batches, for high-throughput clients. Unlike JSON, they need no work per message.
+ * Each request addresses one partition, so a slow or unavailable partition doesn't delay the others.
  *
  * @module
  */
@@ -32,7 +32,7 @@ import {
 } from "./schemas.ts";
 
 const WAIT_MS_MAX = 60_000;
-/** Maximum number of consecutive reads without a batch. ⛔ Behind gigabytes of aborted batches, a client would time out. */
+/** Maximum number of consecutive empty reads. ⛔ Skipping gigabytes of aborted batches would time out the client. */
 const EMPTY_READS_MAX = 64;
 const BYTES_TYPE = "application/octet-stream";
 const BATCHES = { [BYTES_TYPE]: { schema: { type: "string", format: "binary" } } } as const;
@@ -45,12 +45,12 @@ const initProducer = createRoute({
   method: "post",
   path: "/v1/topics/{topic}/producers",
   summary: "Get a producer id",
-  description: "Creates the topic, if the node's settings allow that.",
+  description: "Creates the topic if auto-creation is enabled.",
   request: { params: TopicPath },
   responses: {
     200: jsonOf(
       z.object({ producerId: z.string().describe("Up to 19 digits"), partitionCount: count }),
-      "What an idempotent producer needs",
+      "The producer id and the topic's partition count",
     ),
     ...PROBLEMS,
   },
@@ -62,14 +62,14 @@ const produceBatch = createRoute({
   path,
   summary: "Produce a record batch",
   description:
-    "The body is one batch in Kafka's format 2, with any codec, outside a transaction. " +
-    "With a producer id and a sequence number, a repeated batch is stored once.",
+    "The body is one non-transactional Kafka record batch (format v2) with any codec. " +
+    "Retries are deduplicated if the batch has a producer id and a sequence number.",
   request: {
     params: TopicPath,
     query: z.object({ partition: integer(0, PARTITION_MAX) }),
     body: { content: BATCHES },
   },
-  responses: { 200: jsonOf(MessagePosition, "The place of its first message"), ...PROBLEMS },
+  responses: { 200: jsonOf(MessagePosition, "The partition and base offset"), ...PROBLEMS },
 });
 
 const fetchBatches = createRoute({
@@ -77,21 +77,23 @@ const fetchBatches = createRoute({
   method: "get",
   path,
   summary: "Fetch record batches",
-  description: "Batches of committed messages in Kafka's format 2, decompressed. " +
-    "The first one may begin before `offset`, and may exceed `maxBytes`.",
+  description: "Returns committed messages as decompressed Kafka record batches (format v2). " +
+    "The first batch may start before `offset` and may exceed `maxBytes`.",
   request: {
     params: TopicPath,
     query: z.object({
-      partition: integer(0, PARTITION_MAX).optional().describe("Needed if the topic has several"),
+      partition: integer(0, PARTITION_MAX).optional().describe(
+        "Required if the topic has more than one partition",
+      ),
       offset: integer(0, Number.MAX_SAFE_INTEGER),
       maxBytes: integer(1, READ_BYTES_MAX).default(READ_BYTES_MAX),
       waitMs: integer(0, WAIT_MS_MAX).default(0).describe("Maximum time to wait for a message"),
-      topicId: z.string().max(36).optional().describe("If the topic has another id now: 410"),
+      topicId: z.string().max(36).optional().describe("Expected topic id. A mismatch returns 410"),
     }),
   },
   responses: {
     200: {
-      description: "The batches; none at the partition's end",
+      description: "The record batches. Empty if there are no new messages",
       content: BATCHES,
       headers: z.object({
         "walrus-next-offset": count.describe("`offset` of the next fetch"),
@@ -103,7 +105,7 @@ const fetchBatches = createRoute({
   },
 });
 
-/** Makes the routes. */
+/** Creates the record batch routes. */
 export function batchRoutes(parts: HttpParts): App {
   const app = newApp();
   app.openapi(initProducer, async (context) => {
@@ -116,14 +118,14 @@ export function batchRoutes(parts: HttpParts): App {
   app.openapi(produceBatch, async (context) => {
     const { topic } = context.req.valid("param"), { partition } = context.req.valid("query");
     const broker = context.var.access.broker(), choice = { key: null, connection: 0 };
-    // ⛔ This checks the ACL. Nobody without it can make the node look at megabytes of headers.
+    // ⛔ This call checks the ACL first, so that an unauthorized client cannot make the node parse megabytes of headers.
     const name = await broker.partitions.forKey(partitionIn(topic, partition), choice);
-    // Another node may have just created it. The append checks a batch only by settings that this node knows.
+    // Wait for the metadata of a topic that another node just created. The append validates against local settings.
     if (!broker.partitions.isKnown(name)) await broker.firstOffset(name);
     const batch = mustFit(new Uint8Array(await context.req.arrayBuffer()), parts);
     const { codec } = checkProducedBatch(batch, parts.crc32c);
     if (codec === "none" && Buffer.from(batch.buffer).includes(DELIVER_AFTER)) {
-      await parts.unpacking.next();
+      await parts.decompression.next();
       checkHeaders(batch, { ...parts, dateMs: context.env.session.client.clock.wallMs() });
     }
     return context.json({ partition, offset: await broker.openAppends().append(name, batch) }, 200);
@@ -138,7 +140,7 @@ export function batchRoutes(parts: HttpParts): App {
     const look = async () => {
       const maxBytes = Math.min(query.maxBytes, pageBytes(budgets.responses));
       const found = await readBatches(broker, { ...parts, maxBytes, offset, partition, topicId });
-      // ⛔ After a wait, the offset still belongs to this topic, and not to a later one of its name.
+      // ⛔ Pin the topic id, so that after a wait the offset doesn't apply to a recreated topic of the same name.
       ({ topicId } = found);
       const isSatisfied = found.nextOffset > offset;
       return { ...found, isSatisfied, isSome: false, places: [{ partition, offset }] };
@@ -160,30 +162,30 @@ export function batchRoutes(parts: HttpParts): App {
   return app;
 }
 
-/** @throws {HttpError} if a header that steers queues is invalid. */
+/** @throws {HttpError} if a queue control header is invalid. */
 function checkHeaders(
   batch: Uint8Array,
-  { dateMs, unpacking }: Pick<HttpParts, "unpacking"> & { dateMs: number },
+  { dateMs, decompression }: Pick<HttpParts, "decompression"> & { dateMs: number },
 ): void {
-  const reader = new BatchReader(batch), startMs = unpacking.nowMs();
+  const reader = new BatchReader(batch), startMs = decompression.nowMs();
   try {
     for (let index = 0; reader.next(); index++) {
       mustHaveValidHeaders(reader.message(index).headers, { dateMs, index });
     }
   } finally {
-    unpacking.spendSince(startMs, batch.length);
+    decompression.spendSince(startMs, batch.length);
   }
 }
 
-/** Reads until it has a batch, or is at the partition's end. Rejects like `Broker.fetch`. */
+/** Reads until it finds a committed batch or reaches the end of the partition. Throws as `Broker.fetch` does. */
 async function readBatches(
   broker: Broker,
   { partition, ...wanted }: WantedBatches & { partition: string; topicId: string | null },
 ): Promise<CommittedBatches & { topicId: string }> {
-  const { maxBytes, unpacking } = wanted;
+  const { maxBytes, decompression } = wanted;
   for (let { offset, topicId } = wanted, reads = 1;; reads++) {
     const spec = { offset, count: Number.MAX_SAFE_INTEGER, maxBytes, topicId };
-    const found = await unpacking.readInTurn(() => broker.fetch(partition, spec));
+    const found = await decompression.readInTurn(() => broker.fetch(partition, spec));
     const records = { firstOffset: offset, leaderEpoch: 0, ...found };
     const batches = await committedBatchesOf(records, { ...wanted, offset }).finally(found.release);
     topicId = found.topicId!;

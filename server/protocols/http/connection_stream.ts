@@ -1,5 +1,5 @@
 /**
- * A connection as a stream of Node.js, which is what `node:http` serves.
+ * Adapts a client connection to a Node.js stream, which `node:http` requires.
  *
  * @module
  */
@@ -8,29 +8,29 @@ import { Duplex } from "node:stream";
 import { hostOf, joinBytes, type Scheduler } from "../../../world/mod.ts";
 import type { AcceptedClient, ClientConnection, ConnectionGuard } from "../mod.ts";
 
-/** Size of a read, bytes. A silent connection holds one. */
+/** Initial read size, in bytes. An idle connection holds one such buffer. */
 const READ_BYTES_MIN = 4 * 1024;
-/** The same while a client sends much. */
+/** Maximum read size, in bytes. The size doubles while reads fill the buffer. */
 const READ_BYTES_MAX = 64 * 1024;
 
-/** Longer responses aren't copied for one write, bytes. */
+/** Maximum size of a response whose chunks are copied into one write, in bytes. */
 const JOINED_BYTES_MAX = 128 * 1024;
 
-/** How long a client may go on sending a request that is answered already, milliseconds. */
+/** Time to keep reading the body of a request that already has its response, in milliseconds. */
 const LINGER_MS = 2000;
 
-/** One per session. */
+/** The duplex stream of one HTTP connection. `HttpSession` owns it. */
 export class ConnectionStream extends Duplex {
-  /** Whether the stream waits for bytes of the client. */
+  /** Whether a read is pending. */
   isReading = false;
   /** Number of completed reads. */
   reads = 0;
   /**
-   * The client may still send when the last response is written. If we closed the connection then, the system could drop
-   * the response.
+   * Whether to delay the close because the client may still be sending. Closing with unread data resets the connection,
+   * which can discard the last response.
    */
   mustLinger = false;
-  /** For `node:http`, which puts it into requests. */
+  /** Read by `node:http`, which exposes it on requests. */
   readonly remoteAddress: string;
   readonly #connection: ClientConnection;
   readonly #guard: ConnectionGuard;
@@ -45,7 +45,7 @@ export class ConnectionStream extends Duplex {
     this.remoteAddress = hostOf(connection);
   }
 
-  /** Bytes that the stream holds. */
+  /** Bytes buffered in the stream. */
   get bufferedBytes(): number {
     return this.#readBytes + this.readableLength + this.writableLength;
   }
@@ -55,7 +55,7 @@ export class ConnectionStream extends Duplex {
     this.isReading = true;
     const into = new Uint8Array(this.#readBytes);
     this.#connection.read(into).then(async (count) => {
-      // One read can bring many requests, and each takes time before it is answered.
+      // One read can contain many requests, so yield if this turn's time is used up.
       if (this.#turns.isTimeUp) {
         await this.#turns.next((count ?? 0) < READ_BYTES_MIN ? "short" : "request");
       }
@@ -75,7 +75,7 @@ export class ConnectionStream extends Duplex {
     this.#guard.detach(this.#connection.write(bytes).then(() => done(), done));
   }
 
-  /** The head of a response and its body are one write: each costs a system call, and wakes the client. */
+  /** Combines headers and body into one write, because each write costs a system call and wakes the client. */
   override _writev(chunks: { chunk: Uint8Array }[], done: (error?: Error) => void): void {
     this.#guard.detach(this.#writeAll(chunks.map(({ chunk }) => chunk)).then(() => done(), done));
   }
@@ -87,7 +87,7 @@ export class ConnectionStream extends Duplex {
 
   override _final(done: () => void): void {
     done();
-    // A connection can't be closed in one direction only.
+    // Connections don't support half-close.
     if (!this.mustLinger) return void this.destroy();
     const timer = this.#guard.after(LINGER_MS, () => this.destroy());
     this.once("close", this.#guard.wrap(() => timer.cancel()));

@@ -16,7 +16,7 @@ const TYPES: Readonly<Record<string, string>> = {
   svg: "image/svg+xml",
 };
 
-/** The page loads only its own files, talks only to this node, and is in no other page's frame. */
+/** The page may load resources and send requests only to this node, and may not be framed. */
 const CONTENT_SECURITY_POLICY = [
   "default-src 'none'",
   "script-src 'self'",
@@ -28,14 +28,14 @@ const CONTENT_SECURITY_POLICY = [
   "frame-ancestors 'none'",
 ].join("; ");
 
-/** A file as it is sent. ⛔ Made once, and never copied: strangers may ask for it as often as they want. */
+/** A prepared console file. ⛔ Built once and never copied, because unauthenticated clients can request it at any rate. */
 interface ServedFile {
   readonly etag: string;
   readonly packed: Uint8Array<ArrayBuffer>;
   readonly plain: Uint8Array<ArrayBuffer>;
 }
 
-/** A response whose bytes many clients get. Has no body of its own: that would be a copy for each client. Read it with {@link bytes}. */
+/** A response backed by a shared buffer. It has no body stream, which would copy the buffer. Read it with {@link bytes}. */
 class SharedResponse extends Response {
   readonly #shared: Uint8Array<ArrayBuffer>;
 
@@ -49,7 +49,7 @@ class SharedResponse extends Response {
   }
 }
 
-/** @param load Called for the first browser. If it fails, the next one tries again. */
+/** Creates the console routes. `load` runs on the first request, and again on the next one if it fails. */
 export function consoleRoutes(load: () => Promise<ConsoleFiles>): App {
   const app = newApp();
   let loading: Promise<ReadonlyMap<string, ServedFile>> | null = null;
@@ -60,7 +60,7 @@ export function consoleRoutes(load: () => Promise<ConsoleFiles>): App {
     });
   const respond = async (request: Request, name: string) => {
     const file = (await files()).get(name);
-    if (file === undefined) throw new HttpError(404, "notFound", `The console has no ${name}`);
+    if (file === undefined) throw new HttpError(404, "notFound", `console file ${name} not found`);
     return responseWith(file, request, name);
   };
   app.get("/", ({ req }) => respond(req.raw, "index.html"));
@@ -83,7 +83,7 @@ function responseWith(
   name: string,
 ): Response {
   const headers = new Headers({
-    // The browser asks each time, and gets the file only if it has changed.
+    // The browser revalidates each time and downloads the file only if it has changed.
     "cache-control": "no-cache",
     "content-security-policy": CONTENT_SECURITY_POLICY,
     "content-type": TYPES[name.split(".").at(-1)!]!,

@@ -1,7 +1,7 @@
 /**
- * Runs a filter over the messages of one read, without holding up the node.
+ * Applies a filter to the messages of one read without blocking the event loop.
  *
- * ⛔ V7. A short message is filtered at once. A long one is filtered in several turns, by one request at a time.
+ * ⛔ V7: a small message is filtered synchronously. A large one is filtered over several turns, by one request at a time.
  *
  * @module
  */
@@ -14,60 +14,60 @@ import {
 } from "../../records/mod.ts";
 import type { MessageFilter } from "./message_filter.ts";
 
-/** Searching a message takes this many times as long as decompressing it. */
+/** Cost of searching a message, relative to decompressing it. */
 const FILTER_COST = 4;
-/** A read ends when it has filtered for this long, in milliseconds. Each read decompresses its first batch again. */
+/** Maximum filtering time per read, in milliseconds. Each new read decompresses its first batch again. */
 const SCAN_MS_MAX = 8;
-/** Bytes that are filtered between two looks at the clock. */
+/** Number of bytes filtered between two clock checks. */
 const BYTES_PER_CHECK = 16 * 1024;
-/** A step of a filter counts for at least this long, in milliseconds. */
+/** Minimum time charged for one filter step, in milliseconds. */
 const STEP_MS_MIN = 0.25;
 
 /** Applies a filter to the messages of one read, within a time limit. Call `close` after the read. */
 export class FilterScan {
-  /** Whether the read should end with the messages that it has. */
+  /** Whether the read should stop and return the messages found so far. */
   isOver = false;
   readonly #filter: MessageFilter;
   readonly #turns: Scheduler;
-  readonly #unpacking: DecompressionBudget;
+  readonly #decompression: DecompressionBudget;
   #startMs: number | null = null;
   #uncheckedBytes = 0;
   #isHolding = false;
 
   constructor(
     filter: MessageFilter,
-    { turns, unpacking }: { turns: Scheduler; unpacking: DecompressionBudget },
+    { turns, decompression }: { turns: Scheduler; decompression: DecompressionBudget },
   ) {
     this.#filter = filter;
     this.#turns = turns;
-    this.#unpacking = unpacking;
+    this.#decompression = decompression;
   }
 
-  /** Call it before `fits`. If it returns a promise: drop the batch, wait, and open the batch again. */
+  /** Call before `fits`. If it returns a promise, drop the batch, await the promise, and reopen the batch. */
   maybeHold(sizeBytes: number): Promise<void> | undefined {
     if (sizeBytes <= UNHELD_BYTES_MAX || this.#isHolding) return undefined;
     this.#isHolding = true;
-    return this.#unpacking.hold();
+    return this.#decompression.hold();
   }
 
-  /** Whether the reader's current message is wanted. */
+  /** Whether the reader's current message matches the filter. */
   fits(reader: MessageReader): boolean | Promise<boolean> {
     const { sizeBytes } = reader, steps = this.#filter(reader.message());
     if (sizeBytes > UNHELD_BYTES_MAX) return this.#inTurns(steps);
-    this.#startMs ??= this.#unpacking.nowMs();
+    this.#startMs ??= this.#decompression.nowMs();
     let step = steps.next();
     while (!step.done) step = steps.next();
-    this.#unpacking.spend(FILTER_COST * sizeBytes, 0);
+    this.#decompression.spend(FILTER_COST * sizeBytes, 0);
     if ((this.#uncheckedBytes += sizeBytes) >= BYTES_PER_CHECK) {
       this.#uncheckedBytes = 0;
-      this.isOver = this.#unpacking.nowMs() - this.#startMs >= SCAN_MS_MAX;
-      if (this.isOver) this.#unpacking.spendSince(this.#startMs);
+      this.isOver = this.#decompression.nowMs() - this.#startMs >= SCAN_MS_MAX;
+      if (this.isOver) this.#decompression.spendSince(this.#startMs);
     }
     return step.value;
   }
 
   close(): void {
-    if (this.#isHolding) this.#unpacking.endHold();
+    if (this.#isHolding) this.#decompression.endHold();
   }
 
   async #inTurns(steps: ReturnType<MessageFilter>): Promise<boolean> {

@@ -1,5 +1,5 @@
 /**
- * Routes for groups of consumers.
+ * Routes for consumer groups.
  *
  * @module
  */
@@ -15,37 +15,37 @@ import { count, only, page, pageOf, PageQuery, PARTITION_MAX, time, TopicName } 
 /** A member of a group. */
 export const GroupMember = z.object({
   id: z.string(),
-  client: z.string().describe("What the client calls itself"),
+  client: z.string().describe("The client id"),
   host: z.string(),
-  partitions: count.describe("Number of partitions that it reads"),
+  partitions: count.describe("Number of assigned partitions"),
 }).openapi("GroupMember");
 export type GroupMember = z.infer<typeof GroupMember>;
 
-/** Where a group is in a partition. */
+/** A group's committed offset and lag in one partition. */
 export const GroupOffset = z.object({
   topic: z.string(),
   partition: count,
-  committed: count.nullable().describe("Offset of the next message to read; null: none yet"),
-  end: count.nullable().describe("Offset behind the last message; null: the leader doesn't answer"),
-  lag: count.nullable().describe("Messages that the group has not read yet"),
-  member: z.string().nullable().describe("Id of the member that reads the partition"),
+  committed: count.nullable().describe("Committed offset; null if there is none"),
+  end: count.nullable().describe("End offset of the partition; null if the leader is unavailable"),
+  lag: count.nullable().describe("Number of messages that the group has not consumed yet"),
+  member: z.string().nullable().describe("Id of the member that the partition is assigned to"),
   committedTime: time.nullable(),
 }).openapi("GroupOffset");
 export type GroupOffset = z.infer<typeof GroupOffset>;
 
-/** A group in a list. */
+/** A group's summary, as listed. */
 export const Group = z.object({
   name: z.string(),
-  kind: z.string().describe("`classic`, `consumer` (KIP-848), or `simple`: it only has offsets"),
+  kind: z.string().describe("`classic`, `consumer` (KIP-848), or `simple` (offsets only)"),
   state: z.string(),
   memberCount: count,
   topics: z.array(z.string()),
-  partitionCount: count.describe("Partitions that it reads, or has a position in"),
-  lag: count.nullable().describe("Messages that the group has not read yet, in all partitions"),
+  partitionCount: count.describe("Number of partitions that are assigned or have an offset"),
+  lag: count.nullable().describe("Total lag over all partitions, in messages"),
 }).openapi("Group");
 export type Group = z.infer<typeof Group>;
 
-/** Everything about one group. */
+/** A group with its members and offsets. */
 export const GroupDetails = Group.extend({
   members: z.array(GroupMember),
   positions: z.array(GroupOffset),
@@ -60,20 +60,20 @@ export type GroupPage = z.infer<typeof GroupPage>;
 const reset = {
   topic: TopicName,
   partition: count.max(PARTITION_MAX).optional().describe("Default: all"),
-  dryRun: z.boolean().default(false).describe("Only say what would change"),
+  dryRun: z.boolean().default(false).describe("Return the changes without applying them"),
 };
 
-/** Where to move a group. */
+/** The target of an offset reset. */
 export const GroupReset = z.union([
   only({ ...reset, offset: count }),
   only({
     ...reset,
-    time: z.iso.datetime({ offset: true, error: "write it as 2026-12-20T22:50:00Z" }),
-  }).describe("To the first message at or after this time"),
+    time: z.iso.datetime({ offset: true, error: "expected a time such as 2026-12-20T22:50:00Z" }),
+  }).describe("Reset to the first message at or after this time"),
   only({ ...reset, to: z.enum(["first", "end"]) }),
 ]).openapi("GroupReset");
 
-/** The same for whoever makes it. One of `offset`, `time` and `to` is there. */
+/** The request type for clients. Exactly one of `offset`, `time` and `to` must be set. */
 export interface GroupReset {
   topic: string;
   partition?: number | undefined;
@@ -83,7 +83,7 @@ export interface GroupReset {
   dryRun?: boolean;
 }
 
-/** What a reset changes. */
+/** The offsets that a reset changes. */
 export const GroupChanges = z.object({
   changes: z.array(z.object({
     topic: z.string(),
@@ -95,7 +95,7 @@ export const GroupChanges = z.object({
 export type GroupChanges = z.infer<typeof GroupChanges>;
 
 export const GroupName: z.ZodString = z.string().min(1).max(1000).openapi({ example: "billing" });
-/** The group in a path. */
+/** The group's path parameter. */
 export const GroupPath = z.object({ group: GroupName });
 
 const tags = ["Groups"];
@@ -123,21 +123,21 @@ const deleteGroup = createRoute({
   tags,
   method: "delete",
   path,
-  summary: "Delete a group without members",
+  summary: "Delete an empty group",
   request: { params: GroupPath },
-  responses: { 204: { description: "It is gone, with its positions" }, ...PROBLEMS },
+  responses: { 204: { description: "The group and its offsets were deleted" }, ...PROBLEMS },
 });
 
 const resetGroup = createRoute({
   tags,
   method: "post",
   path: `${path}/reset`,
-  summary: "Move a group without members",
+  summary: "Reset the offsets of an empty group",
   request: { params: GroupPath, body: { required: true, ...contentOf(GroupReset) } },
-  responses: { 200: jsonOf(GroupChanges, "What has changed, or would change"), ...PROBLEMS },
+  responses: { 200: jsonOf(GroupChanges, "The old and new offsets"), ...PROBLEMS },
 });
 
-/** Makes the routes. */
+/** Creates the group routes. */
 export function groupRoutes(): App {
   const app = newApp();
   app.openapi(listGroups, async (context) => {
@@ -167,7 +167,7 @@ export function groupRoutes(): App {
 
 async function mustFind(broker: Broker, group: string): Promise<GroupReport> {
   const [report] = await broker.groupReports(group);
-  if (report === undefined) throw new GroupError("unknownGroup", `there is no group ${group}`);
+  if (report === undefined) throw new GroupError("unknownGroup", `group ${group} not found`);
   return report;
 }
 

@@ -1,5 +1,5 @@
 /**
- * Tells orchestrators how the node is.
+ * Liveness and readiness probes.
  *
  * @module
  */
@@ -7,7 +7,7 @@
 import type { HttpParts } from "./open_http.ts";
 import { type App, newApp } from "./routes.ts";
 
-/** Makes the routes. They are not in the OpenAPI document, since they are no part of the API. */
+/** Creates the health routes. They are not part of the API, so the OpenAPI document omits them. */
 export function healthRoutes({ reports }: HttpParts): App {
   const app = newApp();
   app.get("/live", (context) => context.text("live\n"));

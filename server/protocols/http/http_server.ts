@@ -1,7 +1,7 @@
 /**
- * Reads HTTP requests with the server of `node:http`, and passes them to the application.
+ * Parses HTTP requests with `node:http` and passes them to the application.
  *
- * It never listens: `serve` gives it the connections, whatever is below them (TCP, TLS, a test).
+ * The server never listens on a port. `serve` passes it each connection, over any transport (TCP, TLS or a test's).
  *
  * @module
  */
@@ -16,17 +16,17 @@ import { LongValues } from "./long_values.ts";
 import type { HttpParts } from "./open_http.ts";
 import type { App } from "./routes.ts";
 
-/** Bytes of a request's first line and headers. */
+/** Maximum size of the request line and headers, in bytes. */
 const HEAD_BYTES_MAX = 16 * 1024;
-/** The type of messages that are taken as they are. */
+/** Media type of a raw message value. */
 const BYTES_TYPE = "application/octet-stream";
-/** The type of responses that go on while the client wants them. */
+/** Media type of server-sent events. */
 const EVENT_STREAM = "text/event-stream";
 
-/** Why a request's signal is aborted. Otherwise each request would make an error, with a trace. */
-const GONE = Object.freeze(new DOMException("The request is over.", "AbortError"));
+/** The shared abort reason of requests. Without it, each abort would create an error with a stack trace. */
+const GONE = Object.freeze(new DOMException("The request has ended.", "AbortError"));
 
-/** One per node. */
+/** Owns the node's `node:http` server and the application. Each `HttpSession` passes its stream to it. */
 export class HttpServer implements SessionServer {
   readonly #server: Server;
   readonly #sessions: WeakMap<object, HttpSession> = new WeakMap();
@@ -37,11 +37,11 @@ export class HttpServer implements SessionServer {
     this.#app = makeApp(parts);
     this.#bodyBytesMax = parts.maxFrameBytes;
     this.#server = new Server({ maxHeaderSize: HEAD_BYTES_MAX });
-    // Otherwise it closes each connection after one response, since it doesn't listen.
+    // A server that isn't listening would close each connection after one response.
     Object.defineProperty(this.#server, "listening", { value: true });
-    // Idle and slow clients are the listener's business, as in all protocols.
+    // The client listener handles idle and slow clients for all protocols.
     this.#server.keepAliveTimeout = 0;
-    // The server's events are for all connections, so their listeners find the guard first.
+    // These events cover all connections, so each listener first looks up the connection's guard.
     this.#server.addListener("clientError", (error, stream) => {
       const { guard } = this.#sessions.get(stream)!.client;
       guard.wrap(() => this.#refuse(error, stream as ConnectionStream))();
@@ -61,7 +61,7 @@ export class HttpServer implements SessionServer {
     await session.inTurn(() => this.#answer(session, request, { outgoing, closed }), closed);
   }
 
-  /** Answers what isn't HTTP. */
+  /** Responds to input that is not valid HTTP. */
   #refuse(error: Error & { code?: string }, stream: ConnectionStream): void {
     if (!stream.writable) return void stream.destroy();
     const isLong = error.code === "HPE_HEADER_OVERFLOW";
@@ -69,9 +69,9 @@ export class HttpServer implements SessionServer {
       ? new HttpError(
         431,
         "tooLarge",
-        `the head of a request has more than ${HEAD_BYTES_MAX} bytes`,
+        `request headers exceed ${HEAD_BYTES_MAX} bytes`,
       )
-      : new HttpError(400, "invalidRequest", "this is no HTTP/1.1 request");
+      : new HttpError(400, "invalidRequest", "malformed HTTP/1.1 request");
     const text = `${JSON.stringify(problemOf(problem))}\n`;
     stream.mustLinger = true;
     stream.end(
@@ -95,7 +95,7 @@ export class HttpServer implements SessionServer {
     const { guard } = session.client;
     const gone = new AbortController();
     const body = new RequestBody(incoming, session, bodyBytesMaxOf(incoming, this.#bodyBytesMax));
-    // It may have happened already, while the request waited for its turn.
+    // The connection may have closed while the request was queued.
     guard.detach(closed.then(() => {
       gone.abort(GONE);
       body.abort();
@@ -108,7 +108,7 @@ export class HttpServer implements SessionServer {
         ? problemResponse(request)
         : await this.#app.fetch(request, { session, longValues });
     } finally {
-      // ⛔ Y5: not before the handler ends. It has the body in memory, also after the client has hung up.
+      // ⛔ Y5: release the body only after the handler returns. The handler holds it even if the client disconnects.
       guard.detach(closed.then(() => body.release()));
     }
     const response = body.problem === null ? answered : problemResponse(body.problem);
@@ -120,19 +120,19 @@ export class HttpServer implements SessionServer {
     const cookies = response.headers.getSetCookie();
     if (cookies.length > 0) outgoing.setHeader("set-cookie", cookies);
     outgoing.statusCode = response.status;
-    // A response with one of these can't have a length, and that of a body that isn't made isn't known.
+    // Omit Content-Length. These statuses don't allow it, and for HEAD the body's size is unknown.
     if (incoming.method === "HEAD" || response.status === 204 || response.status === 304) {
       return void outgoing.end();
     }
     if (response.headers.get("content-type")?.startsWith(EVENT_STREAM)) {
       return await sendEvents(response.body!, { longValues, outgoing, session });
     }
-    // Every other body is in memory already. So clients get its length.
+    // All other bodies are already in memory, so Content-Length is known.
     const bytes = await response.bytes();
     const parts = longValues.isEmpty ? [bytes] : await longValues.expand(bytes);
     const lengthBytes = parts.reduce((sum, { length }) => sum + length, 0);
     guard.detach(closed.then(session.admission.respond(lengthBytes)));
-    // For people who look at it in a terminal.
+    // A trailing newline makes the output readable in a terminal.
     const end = response.headers.get("content-type") === "application/json" ? "\n" : "";
     outgoing.setHeader("content-length", lengthBytes + end.length);
     for (const part of parts) outgoing.write(part);
@@ -140,7 +140,7 @@ export class HttpServer implements SessionServer {
   }
 }
 
-/** Reads on only when the client has taken what was read: a thousand of them may be slow. */
+/** Streams events with backpressure, because there may be a thousand slow clients. */
 async function sendEvents(
   events: ReadableStream<Uint8Array>,
   { longValues, outgoing, session }: {
@@ -154,7 +154,7 @@ async function sendEvents(
   outgoing.on("drain", guard.wrap(() => onTaken()));
   outgoing.on("close", guard.wrap(() => onTaken()));
   outgoing.flushHeaders();
-  // A stream may last for days, and follows at most 100 partitions.
+  // Release the reservation, because a stream can last for days. It covers at most 100 partitions.
   admission.releaseState();
   for await (const event of events) {
     const parts = longValues.isEmpty ? [event] : await longValues.expand(event);
@@ -167,8 +167,8 @@ async function sendEvents(
 }
 
 /**
- * Hono takes every type with `json` in its name for JSON, such as `application/cloudevents+json`. So is it here, except that
- * such a message is a value like any other. So is one without a type: many programs send none.
+ * Normalizes the Content-Type. Like Hono, it treats any type that contains `json` as JSON. The exception is a produced
+ * message: a type such as `application/cloudevents+json`, or a missing type, makes the body a raw value.
  */
 function bodyTypeOf({ headers, url = "/" }: IncomingMessage): { "content-type"?: string } {
   const type = mediaTypeOf(headers["content-type"]);
@@ -178,29 +178,29 @@ function bodyTypeOf({ headers, url = "/" }: IncomingMessage): { "content-type"?:
   return isLikeJson ? { "content-type": JSON_TYPE } : {};
 }
 
-/** JSON has bytes in base64. Its limit allows for that, so it can carry every message that the other protocols can. */
+/** Returns the body size limit. For JSON it allows for Base64, so JSON can carry any message that other protocols can. */
 function bodyBytesMaxOf({ headers, url = "/" }: IncomingMessage, frameBytesMax: number): number {
   const hasMessages = /^[^?]*\/(messages|transactions)(\?|$)/.test(url);
   const isJson = mediaTypeOf(headers["content-type"]) === JSON_TYPE;
   return hasMessages && isJson ? Math.ceil(frameBytesMax * 4 / 3) : frameBytesMax;
 }
 
-/** Returns an error if nobody could answer it. */
+/** Converts the request to a `Request`. Returns an error if its URL is invalid. */
 function requestOf(
   incoming: IncomingMessage,
   { body, signal }: { body: ReadableStream<Uint8Array>; signal: AbortSignal },
 ): HttpError | Request {
   const { headers, method = "GET", url = "/" } = incoming;
   const hasBody = method !== "GET" && method !== "HEAD";
-  // ⛔ Not with the host as the base of the path: `//localhost/` is a path here, which a page of any host can ask for.
+  // ⛔ Don't resolve the path against a base URL. A page of any origin could spoof the host with the path `//localhost/`.
   const address = URL.parse(
     url.startsWith("/") ? `http://${headers.host ?? "localhost"}${url}` : url,
   );
   if (address === null) {
-    return new HttpError(400, "invalidRequest", "the address or the Host header is invalid");
+    return new HttpError(400, "invalidRequest", "invalid request URL or Host header");
   }
   return new Request(address, {
-    // `Request` takes no method of this name, and the application has no route for the other one.
+    // `Request` forbids TRACE. The substitute matches no route either.
     method: method === "TRACE" ? "X-TRACE" : method,
     headers: Object.entries({ ...headers, ...bodyTypeOf(incoming) }).flatMap(([name, value]) =>
       [value ?? []].flat().map((each): [string, string] => [name, each])

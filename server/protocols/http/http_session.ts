@@ -10,36 +10,36 @@ import { type AcceptedClient, Admission, type Session } from "../mod.ts";
 import { ConnectionStream } from "./connection_stream.ts";
 
 /**
- * Requests of one connection that may wait for the responses before them. With more, it is closed: each takes memory, and
- * a stranger could send thousands in a second.
+ * Maximum number of pipelined requests per connection. Above it, the connection is closed, because each request uses
+ * memory and an unauthenticated client could send thousands per second.
  */
 export const PIPELINED_MAX = 64;
-/** The same for their heads together, characters: a thousand strangers may do that at once. */
+/** Maximum total header size of a connection's pipelined requests, in characters. */
 const HEADS_CHARS_MAX = 64 * 1024;
-/** Memory of such a request besides its head, in bytes. */
+/** Memory of a pipelined request, excluding its headers, in bytes. */
 const PIPELINED_BYTES = 6 * 1024;
 
-/** The part of the HTTP server that a session needs. */
+/** The interface of the HTTP server that a session uses. */
 export interface SessionServer {
-  /** Reads requests from the session's stream, and calls its `begin` for each. */
+  /** Parses requests from the session's stream and calls the session's `begin` for each. */
   serve(session: HttpSession): void;
 }
 
-/** See above. The requests themselves are served by `http_server.ts`. */
+/** Owns one connection's stream, request order and memory accounting. `http_server.ts` handles the requests. */
 export class HttpSession implements Session {
   readonly disconnectsByItself = false;
   readonly client: AcceptedClient;
-  /** Differs from connection to connection. */
+  /** A number that identifies the connection. */
   readonly number: number;
-  /** Bytes of the present request's body that are in memory. */
+  /** Buffered bytes of the current request's body. */
   bodyBytes = 0;
-  /** The present request's body may pause, like the lines of a log. */
+  /** Whether the current request's body may be idle without timing out, as a line stream may. */
   mayPause = false;
-  /** The last `Authorization` of a request that was right (logins.ts). */
+  /** The last `Authorization` header that was verified (logins.ts). */
   lastLogin: {
     readonly header: string;
     readonly access: Access;
-    /** Whom a proxy had asked for. */
+    /** The request's `X-Forwarded-For` header. */
     readonly from: string | null;
   } | null = null;
   readonly admission: Admission;
@@ -47,17 +47,17 @@ export class HttpSession implements Session {
   readonly #load: () => Promise<SessionServer>;
   readonly #ended = Promise.withResolvers<void>();
   readonly #finish = new AbortController();
-  /** The latest request. */
+  /** The most recent request. */
   #request: IncomingMessage | null = null;
-  /** Requests without a complete response, each with the function that resolves its promise from {@link begin}. */
+  /** Requests whose response is incomplete, each with the resolver of its promise from {@link begin}. */
   readonly #open: Map<IncomingMessage, () => void> = new Map();
-  /** Characters in their heads. */
+  /** Total header size of the open requests, in characters. */
   #headChars = 0;
   #requests = 0;
   #failure: unknown = null;
-  /** Resolves when the latest request is answered. */
+  /** Resolves when the most recent request has been handled. */
   #answered: Promise<unknown> = Promise.resolve();
-  /** `ConnectionStream.reads` when the latest request began. */
+  /** Value of `ConnectionStream.reads` when the most recent request started. */
   #readsBefore = 0;
 
   constructor(
@@ -77,15 +77,15 @@ export class HttpSession implements Session {
       client.guard.wrap(() => {
         this.#ended.resolve();
         this.#destroyRequests();
-        // A pipelined response that never got the connection has no event "close".
+        // A pipelined response that was never attached to the socket emits no "close" event.
         for (const onClosed of this.#open.values()) onClosed();
       }),
     );
-    // Without a listener, a broken connection would end the process.
+    // Without a listener, a connection error would terminate the process.
     this.stream.on("error", client.guard.wrap(() => {}));
   }
 
-  /** Aborts when the node stops: requests that wait for something end then. */
+  /** Aborts at shutdown, which ends long polls and streams. */
   get finishing(): AbortSignal {
     return this.#finish.signal;
   }
@@ -96,7 +96,7 @@ export class HttpSession implements Session {
     return this.stream.bufferedBytes + this.bodyBytes + pipelinedBytes;
   }
 
-  /** A part of a request's head doesn't count: a client could send one byte now and then, forever. */
+  /** Partial headers don't count as progress. Otherwise a client could trickle bytes forever (Slowloris). */
   get progress(): number {
     return this.#requests + (this.#isInBody ? this.stream.reads : 0);
   }
@@ -116,7 +116,7 @@ export class HttpSession implements Session {
       const server = await this.#load();
       server.serve(this);
       await this.#ended.promise;
-      // ⛔ Y5: a running handler counts as a connection. Otherwise clients that hang up could start any number.
+      // ⛔ Y5: a running handler counts as a connection. Otherwise clients that disconnect could start unlimited handlers.
       await this.#answered;
     } finally {
       this.stream.destroy();
@@ -124,14 +124,14 @@ export class HttpSession implements Session {
     if (this.#failure !== null) throw this.#failure;
   }
 
-  /** Ends the connection because of an error that has no answer. The client may have left: then it isn't one. */
+  /** Closes the connection after an error that cannot be sent as a response. If already closed, reports only bugs. */
   fail(error: unknown): void {
     if (this.stream.destroyed) return this.client.guard.reportIfBug(error);
     this.#failure = error;
     this.stream.destroy();
   }
 
-  /** A request has arrived, maybe without its whole body. Resolves when the client has taken the response, or has left. */
+  /** Registers a request, whose body may be incomplete. Resolves when the response is sent or the client disconnects. */
   begin(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { promise: closed, resolve } = Promise.withResolvers<void>();
     this.#request = request;
@@ -158,8 +158,8 @@ export class HttpSession implements Session {
   }
 
   /**
-   * Handles a request when the client has taken the responses to those before it. ⛔ Otherwise a few bytes of requests could
-   * fill the node's memory with responses that nobody reads.
+   * Handles a request after all earlier responses have been sent. ⛔ Otherwise a few small requests could fill the node's
+   * memory with unread responses.
    */
   async inTurn(answer: () => Promise<void>, closed: Promise<void>): Promise<void> {
     if (this.#open.size > PIPELINED_MAX || this.#headChars > HEADS_CHARS_MAX) this.stream.destroy();
@@ -168,7 +168,7 @@ export class HttpSession implements Session {
     this.#answered = promise;
     await before;
     const { turns } = this.client.budgets;
-    // Requests of a closed connection need no turn. Thousands would wait in a lane, and keep their memory.
+    // Don't schedule the requests of a closed connection. Thousands could wait in a scheduler lane and hold memory.
     if (!this.stream.destroyed && turns.isTimeUp) await turns.nextAfter(this.#open.size);
     try {
       if (!this.stream.destroyed) await answer().then(() => closed);
@@ -192,7 +192,7 @@ export class HttpSession implements Session {
     this.client.connection.end(Buffer.from(head + body));
   }
 
-  /** `node:http` would give each an error with a trace: half a millisecond and 2 KB, for maybe thousands at once. */
+  /** Destroys requests before `node:http` does, which would create an error for each at a cost of 0.5 ms and 2 KB. */
   #destroyRequests(): void {
     for (const request of this.#open.keys()) if (request.complete) request.destroy();
   }

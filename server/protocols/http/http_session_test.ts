@@ -68,7 +68,7 @@ class TestClient {
       hasPublicMetrics: false,
       names: () => ({ ownNames: [], isLocal: false }),
       reports: () => broker,
-      unpacking: new DecompressionBudget(clock),
+      decompression: new DecompressionBudget(clock),
     });
     this.session = this.open({
       connection: new ClientConnection(served),

@@ -1,5 +1,5 @@
 /**
- * Routes by which `walrus restore --as` creates a topic whose messages keep their offsets.
+ * Routes that `walrus restore --as` uses to create a topic whose messages keep their original offsets.
  *
  * @module
  */
@@ -11,14 +11,14 @@ import { type App, contentOf, jsonOf, newApp, PROBLEMS } from "./routes.ts";
 import { count, integer, PARTITION_MAX } from "./schemas.ts";
 import { NewTopic } from "./topics.ts";
 
-/** An import that has begun. Only the node that has answered knows it. */
+/** An import in progress. It exists only on the node that started it. */
 export const Import = z.object({ id: count }).openapi("Import");
 export type Import = z.infer<typeof Import>;
 
 const ImportPath = z.object({ id: integer(0, 2 ** 32) });
 const RecordsQuery = z.object({
   partition: integer(0, PARTITION_MAX),
-  offset: integer(0, Number.MAX_SAFE_INTEGER).describe("Of the first record"),
+  offset: integer(0, Number.MAX_SAFE_INTEGER).describe("Offset of the first record"),
 });
 
 const common = { tags: ["Topics"], method: "post" as const };
@@ -26,7 +26,7 @@ const common = { tags: ["Topics"], method: "post" as const };
 const begin = createRoute({
   ...common,
   path: "/v1/imports",
-  summary: "Begin a topic with given offsets",
+  summary: "Start an import that preserves offsets",
   request: { body: { required: true, ...contentOf(NewTopic) } },
   responses: { 201: jsonOf(Import, "The import"), ...PROBLEMS },
 });
@@ -34,7 +34,7 @@ const begin = createRoute({
 const append = createRoute({
   ...common,
   path: "/v1/imports/{id}/records",
-  summary: "Add records as a backup has them",
+  summary: "Append records from a backup to an import",
   request: {
     params: ImportPath,
     query: RecordsQuery,
@@ -42,18 +42,18 @@ const append = createRoute({
       content: { "application/octet-stream": { schema: { type: "string", format: "binary" } } },
     },
   },
-  responses: { 204: { description: "This node has them" }, ...PROBLEMS },
+  responses: { 204: { description: "The records are stored on this node" }, ...PROBLEMS },
 });
 
 const finish = createRoute({
   ...common,
   path: "/v1/imports/{id}/finish",
-  summary: "Create the topic of an import",
+  summary: "Finish an import and create its topic",
   request: { params: ImportPath },
-  responses: { 204: { description: "Clients see the topic" }, ...PROBLEMS },
+  responses: { 204: { description: "The topic is visible to clients" }, ...PROBLEMS },
 });
 
-/** Makes the routes. */
+/** Creates the import routes. */
 export function importRoutes(): App {
   const app = newApp();
   app.openapi(begin, async (context) => {

@@ -1,7 +1,7 @@
 /**
- * Limits how many values the JSON of a request has. ⛔ A few megabytes can have millions of them, and each takes memory and
- * time, wrong ones most of all. One such request would hold up the node for minutes, or end it, before anybody looks at the
- * client's rights.
+ * Limits the number of values in a JSON request body. ⛔ A few megabytes can contain millions of values. Each costs
+ * memory and time to validate, especially an invalid one. One such request could block the node for minutes, or crash
+ * it, before any ACL is checked.
  *
  * @module
  */
@@ -10,11 +10,11 @@ import type { HonoRequest } from "hono";
 import { HttpError } from "./problems.ts";
 import { JSON_TYPE, mediaTypeOf } from "./request_body.ts";
 
-/** Values of a request that appends messages. Each message takes two, or three with a key. */
+/** Maximum number of values in a produce request. Each message has two, or three with a key. */
 const MESSAGES_VALUES_MAX = 200_000;
-/** Values of an offset commit. Each of 10,000 partitions takes three. */
+/** Maximum number of values in an offset commit. It allows three for each of 10,000 partitions. */
 const OFFSETS_VALUES_MAX = 40_000;
-/** Values of all other requests. */
+/** Maximum number of values in any other request. */
 const VALUES_MAX = 10_000;
 
 const QUOTE = 0x22;
@@ -22,7 +22,7 @@ const COMMA = 0x2c;
 const OPENING_BRACKET = 0x5b;
 const OPENING_BRACE = 0x7b;
 
-/** Returns why the body of a request is refused, or `null`. Only for clients that are served: it reads the body. */
+/** Returns an error if the body has too many values, or `null`. It reads the body, so authenticate the client first. */
 export async function rejectionOfJson(request: HonoRequest): Promise<HttpError | null> {
   if (mediaTypeOf(request.header("content-type")) !== JSON_TYPE) return null;
   const valuesMax = /\/(messages|transactions)$/.test(request.path)
@@ -31,11 +31,11 @@ export async function rejectionOfJson(request: HonoRequest): Promise<HttpError |
     ? OFFSETS_VALUES_MAX
     : VALUES_MAX;
   if (!hasMoreValues(await request.text(), valuesMax)) return null;
-  const detail = `the body has more than ${valuesMax} values: send it in parts`;
+  const detail = `the body exceeds ${valuesMax} JSON values: split it into several requests`;
   return new HttpError(413, "tooLarge", detail);
 }
 
-/** Whether a text in JSON has more values: everything before a comma, and each array and object. */
+/** Whether the JSON has more than `valuesMax` values. Counts commas, arrays and objects. */
 export function hasMoreValues(json: string, valuesMax: number): boolean {
   let values = 0;
   for (let at = 0; at < json.length; at++) {
@@ -48,7 +48,7 @@ export function hasMoreValues(json: string, valuesMax: number): boolean {
   return false;
 }
 
-/** Returns the place of the quote that ends the string, or the end of the text. */
+/** Returns the index of the string's closing quote, or the length of the input if there is none. */
 function endOfString(json: string, start: number): number {
   for (let at = start;;) {
     at = json.indexOf('"', at + 1);

@@ -1,5 +1,5 @@
 /**
- * Routes for a compacted topic as a table: the newest message of each key.
+ * Key lookup routes, which return the latest message of each key in a compacted topic.
  *
  * @module
  */
@@ -12,31 +12,31 @@ import { HttpError } from "./problems.ts";
 import { type App, jsonOf, newApp, PROBLEMS } from "./routes.ts";
 import { count, integer, TopicPath } from "./schemas.ts";
 
-/** The longest wait for the next message of a key, milliseconds. */
+/** Maximum time to wait for a key's next message, in milliseconds. */
 const WAIT_MS_MAX = 60_000;
-/** Each row of a page is a read of its own. */
+/** Maximum page size. Each row needs a separate read. */
 const PAGE_ROWS_MAX = 200;
-/** In a URL, also in Base64. The whole head of a request has at most 16 KiB. */
+/** Maximum key length in a URL, as text or Base64. The request line and headers are limited to 16 KiB. */
 const KEY_CHARS_MAX = 4000;
-/** What a client that knows of no value has seen. */
+/** Value of `seen` for a key that had no value. */
 const NOTHING_SEEN = "none";
 const ENCODER = new TextEncoder();
 
 const losses = z.array(z.object({ partition: count, first: count, end: count })).optional()
   .describe(
-    "Offsets from `first` to `end`, exclusive, within which a restore has lost messages. " +
-      "If this is present, the answer may be stale",
+    "Offset ranges (`first` inclusive, `end` exclusive) in which a restore lost messages. " +
+      "If present, the result may be stale",
   );
 
-/** The newest message of a key. */
+/** The latest message of a key. */
 const KeyValue = Message.extend({ losses }).openapi("KeyValue");
 
-/** Some rows of a table. */
+/** A page of keys. */
 export const KeyPage = z.object({
-  messages: z.array(Message).describe("The newest message of each key. Deleted keys are left out"),
-  next: z.string().nullable().describe("`after` of the next page; null: no more"),
+  messages: z.array(Message).describe("The latest message of each key. Deleted keys are omitted"),
+  next: z.string().nullable().describe("`after` for the next page; null on the last page"),
   hasLongKeys: z.boolean().optional().describe(
-    "Present if the topic has keys of more than 6,000 bytes. They are left out",
+    "Present if keys larger than 6,000 bytes were omitted",
   ),
   losses,
 }).openapi("KeyPage");
@@ -55,38 +55,38 @@ const listKeys = createRoute({
     params: TopicPath,
     query: z.object({
       limit: integer(1, PAGE_ROWS_MAX).default(50),
-      after: base64.optional().describe("`next` of the page before"),
-      search: z.string().max(200).default("").describe("A part of the key"),
+      after: base64.optional().describe("`next` from the previous page"),
+      search: z.string().max(200).default("").describe("A substring of the key"),
     }),
   },
-  responses: { 200: jsonOf(KeyPage, "Rows in the order of their keys' bytes"), ...PROBLEMS },
+  responses: { 200: jsonOf(KeyPage, "Messages sorted by key bytes"), ...PROBLEMS },
 });
 
 const getKey = createRoute({
   tags,
   method: "get",
   path: `${path}/{key}`,
-  summary: "Get the newest value of a key",
+  summary: "Get the latest value of a key",
   description:
-    "For compacted topics. If several partitions have the key, the newest time counts. " +
-    "The answer is 404 `unknownKey` if the key has no value, or is deleted.",
+    "Requires a compacted topic. If the key is in several partitions, the latest timestamp wins. " +
+    "Returns 404 `unknownKey` if the key has no value or was deleted.",
   request: {
     params: TopicPath.extend({ key: z.string().max(KEY_CHARS_MAX) }),
     query: z.object({
-      encoding: z.enum(["text", "base64url"]).default("text").describe("How the key is written"),
+      encoding: z.enum(["text", "base64url"]).default("text").describe("Encoding of the key"),
       wait: integer(0, WAIT_MS_MAX).default(0).describe(
-        "Wait so many milliseconds for the key's next message. After that the answer is the present one",
+        "Maximum time to wait for the key's next message, in milliseconds. Then the current value is returned",
       ),
-      seen: z.string().regex(/^(\d{1,5}:\d{1,16}|none)$/, "write it as partition:offset, or none")
+      seen: z.string().regex(/^(\d{1,5}:\d{1,16}|none)$/, "expected partition:offset or none")
         .optional().describe(
-          "Wait only if this is still the answer: `partition:offset`, or `none`",
+          "Wait only if this is still the key's latest message: `partition:offset` or `none`",
         ),
     }),
   },
-  responses: { 200: jsonOf(KeyValue, "The newest message with this key"), ...PROBLEMS },
+  responses: { 200: jsonOf(KeyValue, "The latest message with this key"), ...PROBLEMS },
 });
 
-/** Makes the routes. */
+/** Creates the key lookup routes. */
 export function keyRoutes(): App {
   const app = newApp();
   app.openapi(listKeys, async (context) => {
@@ -118,7 +118,7 @@ export function keyRoutes(): App {
     const { tables } = context.var.access.broker();
     let answer = await tables.newest(topic, key);
     if (waitMs > 0 && (seen === undefined || seen === placeOf(answer.row))) {
-      answer = { ...answer, row: null }; // thousands may wait, and it may be long
+      answer = { ...answer, row: null }; // the row may be large, and thousands of requests may wait
       const signal = AbortSignal.any([session.finishing, context.req.raw.signal]);
       await tables.changed(topic, key, { signal, stamp: answer.stamp, waitMs });
       answer = await tables.newest(topic, key);
@@ -153,7 +153,7 @@ function unknownKey(text: string, { shadowedIn, losses }: KeyLookupResult): Http
   if (losses.length > 0) {
     const { end, first, partition } = losses[0]!;
     sentences.push(
-      `A restore has lost messages in partition ${partition}, between offsets ${first} and ${
+      `A restore lost messages in partition ${partition}, between offsets ${first} and ${
         end - 1
       }`,
     );
@@ -169,6 +169,6 @@ function decode(name: string, text: string): Uint8Array {
   try {
     return Uint8Array.fromBase64(text, { alphabet: "base64url" });
   } catch {
-    throw new HttpError(400, "invalidRequest", `${name}: ${text} is not in base64url`);
+    throw new HttpError(400, "invalidRequest", `${name}: ${text} is not valid base64url`);
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Follows the messages of a topic, as server-sent events. The id of each event is the place behind its message, which a
- * browser sends when it connects again. So it misses nothing, and gets nothing twice.
+ * Tails a topic as server-sent events. Each event's id is the page cursor after its message. A browser sends the last
+ * id when it reconnects, so it neither misses nor repeats messages.
  *
  * @module
  */
@@ -11,32 +11,32 @@ import { partitionName } from "../../metadata/mod.ts";
 import type { MergedReader } from "./merged_reader.ts";
 import { formatPageCursor } from "./page_cursor.ts";
 
-/** After so much silence an event without data tells the place, and finds broken connections, milliseconds. */
+/** Keepalive interval, in milliseconds. The empty event carries the cursor and detects broken connections. */
 const SILENCE_MS_MAX = 15_000;
-/** Characters that are sent together, at least. */
+/** Target size of one write, in characters. */
 const CHUNK_CHARS = 64 * 1024;
-/** But on a busy topic, whose end is never reached, they wait at most so long for that, milliseconds. */
+/** Maximum time to accumulate a write on a busy topic, in milliseconds. */
 const CHUNK_MS_MAX = 20;
-/** How long a browser waits before it connects again, milliseconds. */
+/** Reconnect delay for browsers, in milliseconds. */
 const RECONNECT_MS = 250;
-/** What was read ahead is dropped if a client doesn't take an event for so long, milliseconds. */
+/** Time that a write may block before the read-ahead is dropped, in milliseconds. */
 const UNTAKEN_MS = 250;
 
 const ENCODER = new TextEncoder();
 
-/** What to follow. */
+/** Dependencies and parameters of a live stream. */
 export interface LiveParts {
   readonly broker: Pick<Broker, "describeTopic" | "growth">;
   readonly clock: Clock;
   readonly reader: Pick<MergedReader, "forget" | "next" | "places">;
   readonly topic: TopicDescription;
-  /** Whether the client wants all partitions. */
+  /** Whether the client requested all partitions. */
   readonly isWhole: boolean;
-  /** Aborts when nothing more shall be sent. */
+  /** Aborts when the stream must end. */
   readonly ended: AbortSignal;
 }
 
-/** Returns the body of the response. */
+/** Returns the response body. */
 export function liveEvents(parts: LiveParts): ReadableStream<Uint8Array> {
   const events = eventsOf(parts);
   return new ReadableStream({
@@ -60,12 +60,12 @@ async function* eventsOf(
     const now = isWhole ? await broker.describeTopic(topic.name) : null;
     return now !== null && now.partitions.length > topic.partitions.length;
   };
-  // With the first event a browser knows where it is, even if no message ever comes.
+  // The first event gives the browser its cursor, even if no message ever arrives.
   let text = `retry: ${RECONNECT_MS}\n${idLine()}\n`;
   let sentMs = clock.nowMs();
-  /** Size of the messages in the text. A long one is only a placeholder there (long_values.ts). */
+  /** Size of the messages in `text`, where large values are only placeholders (long_values.ts). */
   let messageBytes = 0;
-  /** Adds the next message; false at the end. ⛔ Apart, so that no copy of it stays while the client doesn't take the event. */
+  /** Adds the next message, or returns false. ⛔ A separate function, so the message isn't retained across `yield`. */
   const addNext = async () => {
     const read = await reader.next();
     if (read?.found) text += `${idLine()}data: ${JSON.stringify(read.found)}\n\n`;
@@ -90,7 +90,7 @@ async function* eventsOf(
       sentMs = clock.nowMs();
     }
     if (!isEnd) continue;
-    // The client connects again, and then gets their messages, too.
+    // End the stream if partitions were added. The client reconnects and then receives them too.
     if (await hasMorePartitions()) return;
     const waits = [...reader.places].map(([partition, offset]) => (
       { partition: partitionName(topic.name, partition), offset }

@@ -1,9 +1,10 @@
 /**
- * Finds out who sends a request: by `Authorization: Basic`, or by the cookie that a browser got when it logged in.
+ * Authenticates HTTP requests, by `Authorization: Basic` or by a browser's session cookie.
  *
- * A cookie has the token of the login, and the origin of the page where that was (request_guard.ts). It is valid at all nodes (auth/session_tokens.ts). Its name has the port in it, since browsers send cookies to all
- * ports of a host, and each may be a node of another cluster. It has no path, so the browser sends it only below the folder
- * of `/v1/session`: behind a proxy, other programs may be at the same name.
+ * The cookie contains a session token, which is valid on all nodes (auth/session_tokens.ts), and the origin of the
+ * login page (request_guard.ts). Its name includes the port, because browsers send cookies to all ports of a host and
+ * each port may belong to a different cluster. It has no `Path`, so the browser limits it to the directory of
+ * `/v1/session`. That hides it from other applications behind the same proxy.
  *
  * @module
  */
@@ -15,13 +16,13 @@ import type { HttpSession } from "./http_session.ts";
 const ACKNOWLEDGEMENT_URL =
   /^\w+:\/\/[^/]*\/v1\/topics\/[^/?]+\/queues\/[^/?]+\/(accept|release|reject|extend)$/;
 
-/** A browser must log in again after so long, milliseconds. */
+/** Lifetime of a browser session, in milliseconds. */
 const SESSION_MS = 12 * 3600 * 1000;
 
-/** Between the token and the origin in a cookie. No token has it. */
+/** Separates the token from the origin in a cookie. It never occurs in a token. */
 const ORIGIN_MARK = "~";
 
-/** Returns the access of whoever sends the request. @throws {UnauthenticatedError | UnavailableError} */
+/** Authenticates a request and returns its `Access`. @throws {UnauthenticatedError | UnavailableError} */
 export async function accessOf(request: Request, session: HttpSession): Promise<Access> {
   const { client } = session;
   const header = request.headers.get("authorization");
@@ -31,23 +32,23 @@ export async function accessOf(request: Request, session: HttpSession): Promise<
     return from === null ? client.access : openAccess(request, session);
   }
   const last = session.lastLogin;
-  // It has ended if the user or the password has changed.
+  // The cached login is invalid if the user was deleted or the password changed.
   const isSame = last !== null && last.header === header && last.from === from &&
     last.access.user !== null;
   const access = isSame ? last.access : await newAccess(request, { header, session, token });
-  // ⛔ Otherwise a client that connects for each request has no limit.
+  // ⛔ Throttle here. Otherwise a client could evade its quota by opening a connection per request.
   if (!isAcknowledgement(request)) await client.awaitQuota();
   return access;
 }
 
-/** ⛔ No quota for bytes on the wire delays these: a worker that has received much would lose its leases. */
+/** ⛔ Acknowledgements are exempt from the byte quota. Otherwise a throttled worker would lose its leases. */
 function isAcknowledgement({ method, url }: Request): boolean {
   return method === "POST" && ACKNOWLEDGEMENT_URL.test(url);
 }
 
 /**
- * Programs log in with each request. The same login on the same connection isn't checked again: somebody else at the host may
- * try an old password again and again, and then each check waits for up to a second.
+ * Verifies the credentials and caches the result on the connection. Without the cache, failed logins by another client
+ * on the same host would delay each request by up to a second.
  */
 async function newAccess(
   request: Request,
@@ -63,18 +64,18 @@ async function newAccess(
   return access;
 }
 
-/** ⛔ The connection's quota is that of the access that was opened last, so none before it may be used again. */
+/** ⛔ Clears the cached login, because the connection is charged to the most recently opened `Access`. */
 function openAccess(request: Request, session: HttpSession): Access {
   session.lastLogin = null;
   return session.client.openAccess(forwardedFor(request));
 }
 
-/** Whom a proxy asks for, or says so. */
+/** Returns the unverified `X-Forwarded-For` header. */
 function forwardedFor(request: Request): string | null {
   return request.headers.get("x-forwarded-for");
 }
 
-/** Logs a browser in, and returns its cookie. @throws {UnauthenticatedError | UnavailableError} */
+/** Logs a browser in and returns its session cookie. @throws {UnauthenticatedError | UnavailableError} */
 export async function logIn(
   request: Request,
   { isSecure, name, password: text, session }: {
@@ -92,7 +93,7 @@ export async function logIn(
   return { access, cookie: cookieText(request, { isSecure, value }) };
 }
 
-/** Returns what deletes a browser's cookie. */
+/** Returns a `Set-Cookie` value that deletes the session cookie. */
 export function deletedCookie(request: Request): string {
   return `${cookieText(request, { isSecure: false, value: "" })}; Max-Age=0`;
 }
@@ -104,7 +105,7 @@ function parseBasic(header: string): { name: string; password: Uint8Array } {
   const colon = bytes?.indexOf(":") ?? -1;
   if (bytes === null || colon < 0) {
     throw new UnauthenticatedError(
-      "the Authorization header must be Basic, with name and password",
+      "invalid Authorization header: expected Basic with a username and password",
     );
   }
   return {
@@ -117,7 +118,7 @@ function cookieName(request: Request): string {
   return `walrus-${new URL(request.url).port || "0"}`;
 }
 
-/** The origin of the page where the browser that sends this has logged in; `null`: it hasn't. */
+/** Returns the origin of the page that the browser logged in from, or `null` if it has no session cookie. */
 export function loginOriginOf(request: Request): string | null {
   return cookieIn(request).origin || null;
 }
@@ -130,7 +131,7 @@ function cookieIn(request: Request): { token: string; origin: string } {
   return { token, origin };
 }
 
-/** ⛔ Only what is an origin: it becomes a part of a header. */
+/** Returns the `Origin` header. ⛔ Validate it, because it is copied into a response header. */
 function originOf(request: Request): string | null {
   const origin = request.headers.get("origin");
   return origin !== null && URL.parse(origin)?.origin === origin ? origin : null;

@@ -1,9 +1,9 @@
 /**
- * Writes the long keys and values of a JSON response in steps. At once, a value of 15 MB would stop the node for 100 ms,
- * and be in memory five times.
+ * Encodes the large keys and values of a JSON response incrementally. Encoding a 15 MB value in one step would block
+ * the event loop for 100 ms and keep five copies in memory.
  *
- * The response first has a placeholder for each such value: a string of a lone surrogate and a number. No message can
- * contain that, because decoded UTF-8 has no lone surrogates.
+ * The response is first serialized with a placeholder for each such value: a lone surrogate followed by a number. No
+ * message can contain that, because decoded UTF-8 has no lone surrogates.
  *
  * @module
  */
@@ -14,22 +14,22 @@ import { PIECE_BYTES } from "../mod.ts";
 import { controlCharsIn, ESCAPED_SHARE_MAX } from "./message_json.ts";
 
 /**
- * Bytes that one step converts. A multiple of 3, so that the pieces of base64 need no padding. With shorter pieces, a
- * client could read more slowly and not count as stalled.
+ * Bytes encoded per step. It is a multiple of 3, so that Base64 chunks need no padding. Smaller chunks would let a
+ * client read more slowly without counting as stalled.
  */
 const STEP_BYTES = PIECE_BYTES - PIECE_BYTES % 3;
-/** A step counts for at least this long, in milliseconds. */
+/** Minimum time charged for one step, in milliseconds. */
 const STEP_MS_MIN = 2;
 const MARK = "\ud800";
-/** How a placeholder begins in JSON. A quote inside a string is always escaped, so this is no part of one. */
+/** Prefix of a placeholder in JSON. It cannot occur inside a string, where quotes are always escaped. */
 const MARK_JSON = ':"\\ud800';
 const QUOTE = 0x22;
-/** A character of UTF-8 has at most this many bytes after its first. */
+/** Maximum number of continuation bytes in a UTF-8 character. */
 const CONTINUATION_BYTES_MAX = 3;
 
 const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
-/** How JSON writes each byte of a text. */
+/** The JSON encoding of each byte in a string. */
 const ESCAPED = Array.from(
   { length: 256 },
   (_, byte) =>
@@ -39,15 +39,15 @@ const ESCAPED = Array.from(
 );
 const ESCAPED_LENGTHS = Uint8Array.from(ESCAPED, ({ length }) => length);
 
-/** The long values of one response. */
+/** Holds the large values of one response until `HttpServer` expands their placeholders. */
 export class LongValues {
   readonly #turns: Scheduler;
   readonly #gone: AbortSignal;
-  /** By the numbers of their placeholders. */
+  /** Values by placeholder number. */
   readonly #values: Map<number, Uint8Array<ArrayBuffer>> = new Map();
   #added = 0;
 
-  /** @param gone Aborts when the client has hung up. Its memory is released then, so the conversion is cut short. */
+  /** @param gone Aborts when the client disconnects. Encoding then stops, because the reservation is released. */
   constructor(turns: Scheduler, gone: AbortSignal) {
     this.#turns = turns;
     this.#gone = gone;
@@ -57,13 +57,13 @@ export class LongValues {
     return this.#values.size === 0;
   }
 
-  /** Keeps a copy of the bytes. Returns their placeholder, which must become the value of a property. */
+  /** Copies the bytes and returns their placeholder, which must be used as a property value. */
   add(bytes: Uint8Array): string {
     this.#values.set(++this.#added, new Uint8Array(bytes));
     return `${MARK}${this.#added}`;
   }
 
-  /** Returns the parts of the JSON with the values in place of their placeholders, and forgets the values. */
+  /** Replaces the placeholders with their encoded values and returns the JSON as chunks. Drops the values. */
   async expand(json: Uint8Array): Promise<Uint8Array[]> {
     const parts: Uint8Array[] = [];
     const searched = Buffer.from(json.buffer, json.byteOffset, json.length);
@@ -73,10 +73,10 @@ export class LongValues {
       const number = Number(DECODER.decode(json.subarray(numberAt, end)));
       const value = this.#values.get(number);
       this.#values.delete(number);
-      assertLocal(value !== undefined, "each placeholder has a value");
+      assertLocal(value !== undefined, "every placeholder has a value");
       parts.push(json.subarray(start, at + 1));
       parts.push(...await this.#asText(value) ?? await this.#asBase64(value));
-      // Frees the copy now. It has survived several turns, so only a collection of the whole heap would.
+      // Free the copy now. It has survived several turns, so otherwise only a major GC would free it.
       value.buffer.transfer(0);
       start = end + 1;
     }
@@ -84,7 +84,7 @@ export class LongValues {
     return parts;
   }
 
-  /** Returns `null` if the bytes are no text. */
+  /** Encodes the bytes as a JSON string. Returns `null` if they are binary. */
   async #asText(bytes: Uint8Array): Promise<Uint8Array[] | null> {
     const parts: Uint8Array[] = [Uint8Array.of(QUOTE)];
     for (let at = 0, controls = 0; at < bytes.length && !this.#gone.aborted;) {
@@ -129,7 +129,7 @@ function escapedLengthOf(text: Uint8Array): number {
   return lengthBytes;
 }
 
-/** Works on bytes. Decoding and `JSON.stringify` would leave two long strings as garbage. */
+/** Escapes at the byte level. Decoding and `JSON.stringify` would leave two large strings as garbage. */
 function escapedCopyOf(text: Uint8Array, lengthBytes: number): Uint8Array {
   if (lengthBytes === text.length) return text.slice();
   const copy = new Uint8Array(lengthBytes);

@@ -1,6 +1,5 @@
 /**
- * Reads the messages of several partitions as one list in the order of their times, forwards or backwards. It reads only
- * as much as is taken.
+ * Merges the messages of several partitions in timestamp order, forward or backward. It reads lazily, in chunks.
  *
  * @module
  */
@@ -17,56 +16,56 @@ import type { MessageFilter } from "./message_filter.ts";
 import { type LongValueSink, type Message, messageJson } from "./message_json.ts";
 import type { UnreadableRange } from "./schemas.ts";
 
-/** Messages that are read from a partition at first. If they are short, the next chunk is twice as long. */
+/** Number of messages in a partition's first chunk. The next chunk doubles if the messages are small. */
 const CHUNK_MESSAGES_MIN = 10;
-/** Messages that are read from a partition at once. */
+/** Maximum number of messages per chunk. */
 const CHUNK_MESSAGES = 100;
-/** The same where a filter leaves few of them. */
+/** Maximum number of messages per chunk when a filter is set. */
 const FILTERED_CHUNK_MESSAGES = 5000;
-/** Reads in a row that find only aborted messages, before the caller has its turn. */
+/** Maximum number of consecutive reads that return only aborted messages before control returns to the caller. */
 const EMPTY_READS_MAX = 8;
-/** So many partitions wait for the bucket at a time. A node keeps 64 blocks. */
+/** Maximum number of partitions that wait for the bucket concurrently. A node caches 64 blocks. */
 const AWAITED_PARTITIONS_MAX = 32;
 
-/** By partition: the next message forwards, or the one behind the next backwards. */
+/** Read offsets by partition. A forward read starts at the offset, and a backward read starts just below it. */
 export type Places = Map<number, number>;
 
-/** What to read. */
+/** Options of a {@link MergedReader}. */
 export interface ReaderOptions {
   readonly broker: Pick<Broker, "fetch" | "offsets">;
   readonly topic: { readonly name: string; readonly topicId: string };
   readonly places: ReadonlyMap<number, number>;
   readonly isBackward: boolean;
-  /** `null`: all messages. */
+  /** `null` matches all messages. */
   readonly filter: MessageFilter | null;
   readonly turns: Scheduler;
-  readonly unpacking: DecompressionBudget;
-  /** What it may read ahead, bytes. Default: {@link READ_BYTES_MAX}. */
+  readonly decompression: DecompressionBudget;
+  /** Maximum read-ahead, in bytes. Default: {@link READ_BYTES_MAX}. */
   readonly aheadBytesMax?: number;
-  /** Those of the response. */
+  /** Collects the response's large values. */
   readonly longValues?: LongValueSink;
 }
 
-/** A message that was looked at, or several that can't be read. */
+/** A scanned message, or a range of unreadable messages. */
 export interface ReadMessage {
   readonly offset: number;
-  /** The offset after it. */
+  /** The exclusive end offset. */
   readonly endOffset: number;
   readonly timestampMs: number;
-  /** See `MessageReader.sizeBytes`; 0 if the filter leaves it out. */
+  /** See `MessageReader.sizeBytes`. 0 if the message is filtered out. */
   readonly sizeBytes: number;
-  /** `null`: the filter leaves it out, or it can't be read. */
+  /** `null` if the message is filtered out or unreadable. */
   readonly found: Message | null;
   readonly unreadable: UnreadableRange | null;
 }
 
-/** A message that may be read next. */
+/** A buffered message. */
 interface ReadyMessage extends ReadMessage {
-  /** ⛔ It is long, and so it is read again when it is taken. Otherwise each partition of a topic could hold one. */
+  /** ⛔ A large message isn't buffered, but read again when returned. Otherwise every partition could hold one. */
   readonly isLong: boolean;
 }
 
-/** See above. */
+/** Owns one buffered source per partition and merges them. The page and live routes create one per request. */
 export class MergedReader {
   readonly #sources: readonly PartitionSource[];
   readonly #isBackward: boolean;
@@ -81,15 +80,15 @@ export class MergedReader {
     );
   }
 
-  /** Where to read on. */
+  /** The offsets from which to resume. */
   get places(): Places {
     return new Map(this.#sources.map(({ partition, place }) => [partition, place]));
   }
 
-  /** Returns the next message of all partitions; `null` at their end. */
+  /** Returns the next message in merge order, or `null` when all partitions are exhausted. */
   async next(): Promise<ReadMessage | null> {
     let chosen: PartitionSource | null = null;
-    // Partitions at their end are asked again only with others. For each message, that would take most of the time.
+    // Poll exhausted partitions only when another one needs a read. Polling them per message would dominate the cost.
     const mustFill = this.#sources.some(({ head, isAtEnd }) => head === null && !isAtEnd) ||
       this.#sources.every(({ head }) => head === null);
     if (mustFill) await this.#fill();
@@ -100,7 +99,7 @@ export class MergedReader {
     return chosen === null ? null : await chosen.take();
   }
 
-  /** Partitions in the bucket are waited for together. One after the other, fifty of them would take seconds. */
+  /** Refills empty sources. Bucket reads run concurrently, because 50 sequential ones would take seconds. */
   async #fill(): Promise<void> {
     const late: PartitionSource[] = [];
     for (const source of this.#sources.filter(({ head }) => head === null)) {
@@ -119,7 +118,7 @@ export class MergedReader {
     for (const source of late) await source.fill();
   }
 
-  /** Drops what was read ahead. It is read again when it is wanted. Not while `next` runs. */
+  /** Drops the read-ahead, which is read again on demand. Must not be called while `next` is running. */
   forget(): void {
     for (const source of this.#sources) source.forget();
   }
@@ -129,21 +128,21 @@ export class MergedReader {
   }
 }
 
-/** One partition, as far as it was read. */
+/** The read offset and read-ahead of one partition. */
 class PartitionSource {
   readonly partition: number;
   place: number;
-  /** Whether there was nothing more when it was last read. */
+  /** Whether the last read found no more messages. */
   isAtEnd = false;
-  /** A read that would wait for the bucket is begun, and fails with a `WouldBlockError`. */
+  /** If set, a read that needs the bucket starts in the background and throws `WouldBlockError`. */
   isNonBlocking = false;
   #chunkMessages = CHUNK_MESSAGES_MIN;
-  /** The next one is the last. */
+  /** Buffered messages in reverse order: the last element is returned next. */
   #ready: ReadyMessage[] = [];
   readonly #name: string;
   readonly #maxBytes: number;
   readonly #options: ReaderOptions;
-  /** Waits of the whole request. */
+  /** Number of times that the request has yielded, shared by all sources. */
   readonly #steps: { count: number };
 
   constructor(
@@ -177,11 +176,11 @@ class PartitionSource {
     this.place = this.#options.isBackward ? taken.offset : taken.endOffset;
     if (!taken.isLong) return taken;
     const { messages } = await this.#read(taken.offset, { count: 1, mayBeLong: true });
-    // It may have been deleted meanwhile.
+    // The message may have been deleted in the meantime.
     return messages[0] ?? { ...taken, sizeBytes: 0 };
   }
 
-  /** Reads more messages; false if there are none. */
+  /** Reads more messages. Returns false if there are none. */
   async fill(): Promise<boolean> {
     const { filter, isBackward, turns } = this.#options;
     const most = filter === null ? CHUNK_MESSAGES : FILTERED_CHUNK_MESSAGES;
@@ -193,10 +192,10 @@ class PartitionSource {
       else await this.#readAfter(count);
       this.isAtEnd = this.#ready.length === 0 && this.place === before;
       if (this.isAtEnd) return false;
-      // There may be messages behind those that can't be read.
+      // If nothing was buffered, continue: readable messages may follow the skipped ones.
       if (this.#ready.length > 0) return true;
       if (reads < EMPTY_READS_MAX) continue;
-      // As for messages that a filter leaves out, the caller decides how long to go on.
+      // Return an empty entry, as for a filtered message, so that the caller decides whether to continue.
       const passed = {
         offset: this.place,
         endOffset: this.place,
@@ -214,21 +213,21 @@ class PartitionSource {
     if (messages.length === 0) this.place = end;
   }
 
-  /** Reads the last messages before the place. Their bytes are limited, so the older ones may be dropped again. */
+  /** Reads the messages before the current offset. The oldest are dropped if they exceed the byte limit. */
   async #readBefore(count: number): Promise<void> {
     const { first, stable } = await this.#offsets();
     const start = Math.max(first, this.place - count);
     let ready: ReadyMessage[] = [];
-    // A gap may have millions of offsets.
+    // Track the start of a gap to skip it in one step, because it can span millions of offsets.
     let allBytes = 0, before = start;
     for (let at = start; at < this.place;) {
       const { bytes, end, gapStart, messages } = await this.#read(at, { count: this.place - at });
       if (at === start) before = Math.max(first, gapStart ?? start);
       allBytes += bytes;
       if (this.#options.turns.isTimeUp) await this.#options.turns.nextAfter(++this.#steps.count);
-      // Otherwise messages would be missing, and nobody would notice.
+      // Fail instead of silently skipping messages.
       if (end === at && at < stable) {
-        throw new UnavailableError(`${this.#name} can't be read at ${at}`);
+        throw new UnavailableError(`failed to read ${this.#name} at offset ${at}`);
       }
       if (end === at) break;
       at = end;
@@ -239,32 +238,32 @@ class PartitionSource {
     if (ready.length === 0) this.place = Math.min(before, this.place);
   }
 
-  /** @param bytes That the last chunk had. */
+  /** @param bytes Size of the previous chunk. */
   #adaptChunk(bytes: number): void {
     const factor = bytes > this.#maxBytes ? 0.25 : 2;
     const next = Math.ceil(factor * this.#chunkMessages);
     this.#chunkMessages = Math.min(next, FILTERED_CHUNK_MESSAGES);
   }
 
-  /** `end`: the offset behind what was read. `bytes`: those of all messages, also if they are left out. */
+  /** Returns the messages, the exclusive `end` offset, and the `bytes` of all scanned messages, filtered or not. */
   async #read(
     offset: number,
     { count, mayBeLong = false }: { count: number; mayBeLong?: boolean },
   ): Promise<{ bytes: number; end: number; gapStart?: number; messages: ReadyMessage[] }> {
-    const { broker, topic: { topicId }, unpacking } = this.#options;
+    const { broker, topic: { topicId }, decompression } = this.#options;
     const spec = { offset, count, maxBytes: this.#maxBytes, topicId };
     const { isNonBlocking } = this;
-    const fetched = unpacking.readInTurn(() =>
+    const fetched = decompression.readInTurn(() =>
       broker.fetch(this.#name, { ...spec, isNonBlocking })
     );
     const found: FetchedMessages = await fetched.catch(async (error) => {
-      // It takes two requests. Whoever comes back gets their result, or their failure.
+      // Prefetch, which takes two bucket requests. The next read receives their result or error.
       if (error instanceof WouldBlockError) {
         broker.fetch(this.#name, spec).then(({ release }) => release?.()).catch(() => {});
       }
       if (errorCodeOf(error) !== "offsetOutOfRange") throw error;
       const { first, stable } = await this.#offsets();
-      // The messages were trimmed meanwhile, or there never were any.
+      // The messages were deleted in the meantime, or never existed.
       return { bytes: new Uint8Array(0), count: 0, firstOffset: offset < first ? first : stable };
     });
     const { bytes, firstOffset = offset, release } = found;
@@ -279,21 +278,21 @@ class PartitionSource {
     }
   }
 
-  /** From where on there is no message before `offset`, as far as the records show. */
+  /** Returns the start of the gap that ends at `offset`, as far as these records cover it. */
   #gapStart(records: StoredRecords, offset: number): number {
     let start = records.firstOffset;
     const onUnreadable = () => start = offset;
-    const reader = new MessageReader(records, { onUnreadable, unpacking: this.#options.unpacking });
+    const reader = new MessageReader(records, { onUnreadable, decompression: this.#options.decompression });
     while (reader.next() && reader.offset < offset) start = Math.max(start, reader.offset + 1);
     return reader.isCut ? offset : start;
   }
 
-  /** Looks at stored messages, as far as the limits allow: at one that can be read, if there is one. */
+  /** Scans records up to the limits. It scans at least one readable message, if there is one. */
   async #readSome(
     records: StoredRecords,
     { end, mayBeLong, start }: { start: number; end: number; mayBeLong: boolean },
   ): Promise<{ bytes: number; end: number; messages: ReadyMessage[] }> {
-    const { filter, unpacking } = this.#options;
+    const { filter, decompression } = this.#options;
     const messages: ReadyMessage[] = [];
     let bytes = 0, next = start;
     const scan = filter && new FilterScan(filter, this.#options);
@@ -312,8 +311,8 @@ class PartitionSource {
             unreadable: { partition: this.partition, firstOffset, lastOffset },
           });
         };
-        let reader = new MessageReader(records, { offset: next, onUnreadable, unpacking });
-        // ⛔ The limit of the fetch is for compressed batches, and some KB can have 32 MB each.
+        let reader = new MessageReader(records, { offset: next, onUnreadable, decompression });
+        // ⛔ Limit the decompressed size. The fetch limit applies to compressed batches, and a few KB can expand to 32 MB.
         while (bytes < this.#maxBytes) {
           const isOver = !reader.next();
           next = isOver ? reader.endOffset : reader.offset + Number(reader.offset < end);
@@ -322,7 +321,7 @@ class PartitionSource {
           const held = scan?.maybeHold(sizeBytes);
           if (held !== undefined) {
             // The new reader has not decompressed the batch yet.
-            reader = new MessageReader(records, { offset: reader.offset, onUnreadable, unpacking });
+            reader = new MessageReader(records, { offset: reader.offset, onUnreadable, decompression });
             await held;
             continue;
           }
@@ -333,16 +332,16 @@ class PartitionSource {
           messages.push(this.#look(reader, { isLong, isWanted }));
           if (scan?.isOver) break;
         }
-        if (messages.length === 0 && reader.isCut) await unpacking.next();
+        if (messages.length === 0 && reader.isCut) await decompression.next();
       }
     } finally {
       scan?.close();
     }
-    // Without a message it passes the whole gap.
+    // If no message was found, skip the entire gap.
     return { bytes, end: messages.length === 0 ? next : Math.min(next, end), messages };
   }
 
-  /** Looks at the current message. */
+  /** Converts the reader's current message. */
   #look(
     reader: MessageReader,
     { isLong, isWanted }: { isLong: boolean; isWanted: boolean },
@@ -361,7 +360,7 @@ class PartitionSource {
   }
 }
 
-/** Keeps the last messages, as many as fit, at least one. */
+/** Returns the trailing messages that fit in `maxBytes`, and at least one. */
 function lastOf(messages: ReadyMessage[], maxBytes: number): ReadyMessage[] {
   let bytes = 0;
   const tooLong = messages.findLastIndex(({ sizeBytes }, index) => {

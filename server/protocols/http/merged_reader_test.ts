@@ -48,7 +48,7 @@ async function readAll(
   const clock = new RealClock();
   const { turns } = testBudgets(clock);
   // So small that each batch must wait for the one before it.
-  const unpacking = new TightDecompression(clock, 1);
+  const decompression = new TightDecompression(clock, 1);
   const reader = new MergedReader({
     broker,
     places,
@@ -56,13 +56,13 @@ async function readAll(
     filter,
     turns,
     topic: { name: "logs", topicId },
-    unpacking,
+    decompression,
   });
   const values: string[] = [];
   for (let read; (read = await reader.next()) !== null;) {
     if (read.found !== null) values.push(read.found.value as string);
   }
-  assert.equal(unpacking.unreadable, 0);
+  assert.equal(decompression.unreadable, 0);
   return values;
 }
 
@@ -90,7 +90,7 @@ Deno.test("MergedReader lets its caller stop among many aborted messages", async
     isBackward: false,
     filter: null,
     turns,
-    unpacking: new DecompressionBudget(clock),
+    decompression: new DecompressionBudget(clock),
   });
   assert.equal((await reader.next())!.found, null);
   assert.ok(reader.places.get(0)! > 0);
@@ -183,7 +183,7 @@ Deno.test("MergedReader looks only at a few long messages at once, however short
         yield;
         return ++looks > 0;
       },
-      unpacking: new DecompressionBudget(clock),
+      decompression: new DecompressionBudget(clock),
     });
     assert.equal((await reader.next())?.offset, isBackward ? messages.length - 1 : 0);
     assert.ok(looks <= 10, `${looks}`);
@@ -210,7 +210,7 @@ Deno.test("MergedReader names messages that can't be read, in their place", asyn
       topic: { name: "logs", topicId },
       filter: null,
       places: new Map([[0, isBackward ? 6 : 0]]),
-      unpacking: new DecompressionBudget(clock),
+      decompression: new DecompressionBudget(clock),
     });
     const places: string[] = [];
     for (let read; (read = await reader.next()) !== null;) {
@@ -234,7 +234,7 @@ Deno.test("MergedReader.forget() drops what was read ahead, and no message", asy
     topic: { name: "logs", topicId },
     filter: null,
     places: new Map([[0, 0], [1, 0]]),
-    unpacking: new DecompressionBudget(clock),
+    decompression: new DecompressionBudget(clock),
   });
   const times: number[] = [];
   for (let read; (read = await reader.next()) !== null;) {

@@ -1,5 +1,5 @@
 /**
- * Filters for messages: by a text, and by fields of a value that is JSON.
+ * Message filters: substring search, and conditions on the fields of JSON values.
  *
  * @module
  */
@@ -9,33 +9,33 @@ import { compareDecimals, decimalFrom, ExactNumber, parseExactJson } from "../..
 import type { Message } from "../../records/mod.ts";
 import { hasMoreValues } from "./json_limit.ts";
 
-/** Finds out whether a message is wanted, in steps of bounded time. */
+/** Tests whether a message matches. Each step of the generator takes bounded time. */
 export type MessageFilter = (message: Message) => Generator<void, boolean, void>;
 
 /** A condition such as `user.id=42`. */
 export const CONDITION = /^([^=!<>]+)(=|!=|<=|>=|<|>)(.*)$/s;
 /**
- * ⛔ JSON with more values fits no condition. To parse 16 MB of them can take seconds, in which the node does nothing else, and
- * others take over from it.
+ * Maximum number of values in filtered JSON. Larger documents match no condition. ⛔ Parsing 16 MB of values can block
+ * the event loop for seconds and trigger a failover.
  */
 const VALUES_MAX = 100_000;
-/** Longer JSON fits no condition either, in bytes: parsing is one step. */
+/** Maximum size of filtered JSON, in bytes, because parsing is a single step. Larger documents match no condition. */
 const JSON_BYTES_MAX = 4 * 1024 * 1024;
-/** Bytes that one step searches for a text. */
+/** Bytes searched per step. */
 const STEP_BYTES = 64 * 1024;
 const DECODER = new TextDecoder();
-/** Keeps a byte order mark: a chunk may begin in the middle of a text. */
+/** Preserves a byte order mark, because a chunk may start in the middle of the text. */
 const CHUNK_DECODER = new TextDecoder("utf-8", { ignoreBOM: true });
 
-/** What a client asks for. */
+/** The filter parameters of a request. */
 export interface FilterQuery {
-  /** A text in the key or value, in capitals or not. */
+  /** A case-insensitive substring of the key or value. */
   readonly filter?: string | undefined;
-  /** Texts like {@link CONDITION}, all of which must hold. */
+  /** Conditions in the form of {@link CONDITION}. All must match. */
   readonly field?: readonly string[] | undefined;
 }
 
-/** Returns `null` if all messages are wanted. */
+/** Builds the filter. Returns `null` if the query has no filter. */
 export function filterOf({ field = [], filter }: FilterQuery): MessageFilter | null {
   const conditions = field.map(parseCondition);
   const search = filter ? new LinearSearch(folded(filter)) : null;
@@ -55,7 +55,7 @@ export function filterOf({ field = [], filter }: FilterQuery): MessageFilter | n
   };
 }
 
-/** Searches UTF-8 for a folded text. */
+/** Searches UTF-8 bytes for a case-folded string. */
 function* contains(bytes: Uint8Array | null, search: LinearSearch): Generator<void, boolean, void> {
   if (bytes === null) return false;
   for (let start = 0, matched = 0;; yield) {
@@ -67,14 +67,14 @@ function* contains(bytes: Uint8Array | null, search: LinearSearch): Generator<vo
   }
 }
 
-/** Moves a place back to the first byte of its character, which has at most three more. */
+/** Moves an index back to the first byte of its UTF-8 character, by at most three bytes. */
 function characterStartAt(utf8: Uint8Array, place: number): number {
   let start = place;
   while (start < utf8.length && start > place - 3 && (utf8[start]! & 0xc0) === 0x80) start--;
   return start;
 }
 
-/** Lower case. Sigma has two such forms, and the choice depends on the next letter, which may be in the next chunk. */
+/** Folds case. Final sigma is normalized, because it depends on the next letter, which may be in the next chunk. */
 function folded(text: string): string {
   return text.toLowerCase().replaceAll("ς", "σ");
 }
@@ -83,7 +83,7 @@ function parseCondition(text: string): (json: unknown) => boolean {
   const [, path = "", operator = "", wanted = ""] = CONDITION.exec(text)!;
   const keys = path.trim().split(".");
   const number = decimalFrom(wanted.trim());
-  /** Numbers are compared with numbers, texts (such as times) with texts. `null`: they can't be compared. */
+  /** Compares numbers with numbers, and strings (such as times) with strings. Returns `null` for other types. */
   const compare = (value: unknown): number | null => {
     const isNumber = typeof value === "number" || value instanceof ExactNumber;
     if (isNumber) return number && compareDecimals(decimalFrom(`${value}`)!, number);
@@ -112,15 +112,15 @@ function textOf(value: unknown): string | undefined {
   try {
     return JSON.stringify(value);
   } catch {
-    // ⛔ It is nested too deeply. Whoever wrote it mustn't keep others from searching the topic.
+    // ⛔ The value is nested too deeply. One such message must not make searches of the topic fail.
     return undefined;
   }
 }
 
 function parseJson(text: string): unknown {
-  // Most values that are no JSON are recognized without an exception.
+  // This rejects most non-JSON values without the cost of an exception.
   if (!/^\s*[[{"\d\-tfn]/.test(text)) return undefined;
-  // Each value has a character at least.
+  // Each value takes at least one character.
   if (text.length > VALUES_MAX && hasMoreValues(text, VALUES_MAX)) return undefined;
   try {
     return parseExactJson(text);

@@ -1,5 +1,5 @@
 /**
- * Messages as JSON.
+ * The JSON representation of messages.
  *
  * @module
  */
@@ -9,17 +9,17 @@ import { READ_BYTES_MAX } from "../../common/mod.ts";
 import { z } from "@hono/zod-openapi";
 import { count, listOf, only, PARTITION_MAX, time } from "./schemas.ts";
 
-/** ⛔ Without a group that repeats: in a few megabytes, that fills the stack. So the length has a check of its own. */
+/** ⛔ Check the length separately. A repeated regex group would overflow the stack on a few megabytes. */
 const base64 = z.string().regex(/^[A-Za-z\d+/]*={0,2}$/)
-  .refine((text) => text.length % 4 === 0, "the length of base64 is a multiple of 4");
+  .refine((text) => text.length % 4 === 0, "base64 length must be a multiple of 4");
 
-/** Bytes: as a text if they are valid UTF-8, otherwise in base64. */
+/** Bytes, as a string if they are valid UTF-8 and otherwise in Base64. */
 export const Bytes = z.union([z.string(), only({ base64 })])
-  .describe("A text, or bytes that are none as `{base64}`")
+  .describe("A UTF-8 string, or binary data as `{base64}`")
   .openapi("Bytes");
 export type Bytes = z.infer<typeof Bytes>;
 
-/** A header of a message. */
+/** A message header. */
 export const Header = z.object({ name: z.string(), value: Bytes.nullable() }).openapi("Header");
 export type Header = z.infer<typeof Header>;
 
@@ -27,7 +27,7 @@ export type Header = z.infer<typeof Header>;
 export const Message = z.object({
   partition: count,
   offset: count,
-  time: time.nullable().describe("null: unknown, or outside the years that a date can have"),
+  time: time.nullable().describe("Timestamp; null if it is missing or out of range"),
   key: Bytes.nullable(),
   value: Bytes.nullable(),
   headers: z.array(Header),
@@ -39,21 +39,21 @@ export const NewMessage = only({
   value: Bytes.nullable(),
   key: Bytes.nullable().optional().describe("Messages with the same key stay in order"),
   headers: listOf(only({ name: z.string(), value: Bytes.nullable() })).optional(),
-  partition: count.max(PARTITION_MAX).optional().describe("Default: that of the key"),
+  partition: count.max(PARTITION_MAX).optional().describe("Default: chosen by key"),
 }).openapi("NewMessage");
 export type NewMessage = z.infer<typeof NewMessage>;
 
 type NewBytes = Pick<StoredMessage, "headers" | "key" | "value"> & { partition?: number };
 
-/** The largest time that a date can have, milliseconds since 1970. */
+/** The largest timestamp that `Date` supports, in Unix milliseconds. */
 const DATE_MS_MAX = 8.64e15;
 
-/** ⛔ JSON writes a control character with six. Long values that have many of them are no texts, and come as bytes. */
+/** Size of a large value. ⛔ JSON escapes a control character as six bytes, so large values with many use Base64. */
 const LONG_BYTES = 64 * 1024;
-/** The part of such a value that may be control characters. */
+/** Maximum fraction of control characters in a large value that is sent as a string. */
 export const ESCAPED_SHARE_MAX = 0.1;
 
-/** Takes a long value, and returns its placeholder (long_values.ts). */
+/** Collects large values and returns a placeholder for each (long_values.ts). */
 export interface LongValueSink {
   add(bytes: Uint8Array): string;
 }
@@ -62,9 +62,9 @@ const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /**
- * Converts a message. The result holds no views of its bytes.
+ * Converts a stored message to JSON. The result holds no references to the message's buffer.
  *
- * @param longValues Takes keys and values above 1 MiB. Without it they are converted at once.
+ * @param longValues Collects keys and values above 1 MiB. Without it, they are converted immediately.
  */
 export function messageJson(
   partition: number,
@@ -82,21 +82,21 @@ export function messageJson(
   };
 }
 
-/** Returns `null` for the time of a message that has none. */
+/** Formats a timestamp as ISO 8601. Returns `null` if it is missing or out of range. */
 export function timeText(timeMs: number): string | null {
   return timeMs < 0 || timeMs > DATE_MS_MAX ? null : new Date(timeMs).toISOString();
 }
 
 /**
- * Reads a time: ISO 8601, or milliseconds since 1970. Without a zone it is in UTC, since nodes may have different ones.
- * Returns `NaN` if it is no time.
+ * Parses ISO 8601 or Unix milliseconds. Returns `NaN` for invalid input. The default time zone is UTC, because nodes
+ * may have different local time zones.
  */
 export function timeMsOf(text: string): number {
   if (/^\d{1,16}$/.test(text)) return Number(text);
   return Date.parse(/T[\d:.]+$/.test(text) ? `${text}Z` : text);
 }
 
-/** Converts a message to append. A partition is only there if it was given. */
+/** Converts a JSON message to bytes. The result has a `partition` only if the request specified one. */
 export function messageOf({ headers = [], key = null, partition, value }: NewMessage): NewBytes {
   return {
     key: bytesOf(key),
@@ -106,7 +106,7 @@ export function messageOf({ headers = [], key = null, partition, value }: NewMes
   };
 }
 
-/** The inverse of what a message has for its bytes. */
+/** Decodes the JSON representation of bytes. */
 export function bytesOf(json: Bytes | null): Uint8Array | null {
   if (json === null) return null;
   return typeof json === "string" ? ENCODER.encode(json) : Uint8Array.fromBase64(json.base64);
@@ -127,12 +127,12 @@ function isMostlyEscaped(bytes: Uint8Array): boolean {
   return controlCharsIn(bytes) > ESCAPED_SHARE_MAX * bytes.length;
 }
 
-/** Counts the bytes that JSON writes with six characters. */
+/** Counts the bytes that JSON escapes as `\u00XX`. */
 export function controlCharsIn(bytes: Uint8Array): number {
   let controls = 0;
   for (let at = 0; at < bytes.length; at++) {
     const byte = bytes[at]!;
-    // Tab, line feed and carriage return have short names.
+    // Tab, line feed and carriage return have two-character escapes.
     if (byte < 0x20 && byte !== 9 && byte !== 10 && byte !== 13) controls++;
   }
   return controls;

@@ -1,5 +1,5 @@
 /**
- * Routes for the messages of a topic.
+ * Routes that produce, read and tail the messages of a topic.
  *
  * @module
  */
@@ -38,82 +38,84 @@ import {
   UnreadableRange,
 } from "./schemas.ts";
 
-/** Bytes of messages in a page. One long message may exceed it. */
+/** Maximum size of a page's messages, in bytes. A single large message may exceed it. */
 const PAGE_BYTES_MAX = 4 * READ_BYTES_MAX;
-/** The limit while the budget for large responses is used up. */
+/** Maximum page size while the budget for large responses is exhausted, in bytes. */
 const SMALL_PAGE_BYTES = 16 * 1024;
-/** How long a request looks for messages that fit its filter, milliseconds. */
+/** Maximum time that a request scans for messages that match its filter, in milliseconds. */
 const SCAN_MS_MAX = 1000;
 
-/** How to append. */
+/** Query parameters of an append. */
 export const AppendQuery = z.object({
   partition: integer(0, PARTITION_MAX).optional()
-    .describe("For messages that don't name one. Default: that of the key"),
-  key: z.string().max(10_000).optional().describe("For messages that don't name one"),
+    .describe("Partition for messages that don't specify one. Default: chosen by key"),
+  key: z.string().max(10_000).optional().describe("Key for messages that don't specify one"),
 });
 
-/** What a repeated append has. */
+/** Request headers of an append. */
 const AppendHeaders = z.object({
   "idempotency-key": z.string().min(1).max(255).optional().describe(
-    "A text that no other append has, such as a UUID. If no answer came, send the same request with the same key: " +
-      "messages that were stored are not stored again. The cluster remembers it for at least an hour, " +
-      "unless more than 100,000 producers write to a partition in that time",
+    "A unique string, such as a UUID. A retry of the same request with the same key stores no duplicates. " +
+      "The cluster retains the key for at least an hour, " +
+      "unless more than 100,000 producers write to the partition in that time",
   ),
 });
 
-/** A part of a topic's messages. */
+/** A page of a topic's messages. */
 export const MessagePage = z.object({
   messages: z.array(Message),
   unreadable: z.array(UnreadableRange).describe(
-    "Messages among them that can't be shown: their batch is damaged, or unpacks to more than 16 MiB",
+    "Ranges in this page whose batch is corrupt or decompresses to more than 16 MiB",
   ),
-  after: z.string().describe("The place behind this page: pass it as `after` to read on"),
-  before: z.string().describe("The place before this page: pass it as `before` to read back"),
-  isEnd: z.boolean().describe("Whether there is nothing more in this direction now"),
-  scanned: count.describe("Number of messages that were looked at, for the filters"),
+  after: z.string().describe("Cursor for the next page. Pass it as `after`"),
+  before: z.string().describe("Cursor for the previous page. Pass it as `before`"),
+  isEnd: z.boolean().describe("Whether there are currently no more messages in this direction"),
+  scanned: count.describe("Number of messages scanned, including those that were filtered out"),
 }).openapi("MessagePage");
 export type MessagePage = z.infer<typeof MessagePage>;
 
-/** `after` or `before` of an earlier answer: see page_cursor.ts. */
+/** A page cursor from an earlier response (page_cursor.ts). */
 const place = z.string().max(4000);
-/** ISO 8601, or milliseconds since 1970. */
+/** ISO 8601 or Unix milliseconds. */
 const TIME =
   /^(\d{1,15}|\d{4}-(0[1-9]|1[0-2])-(0[1-9]|[12]\d|3[01])(T([01]\d|2[0-3]):[0-5]\d(:[0-5]\d(\.\d{1,9})?)?(Z|[+-][01]\d:[0-5]\d)?)?)$/;
 
-/** Which messages to read, and where to begin. */
+/** Query parameters that select the messages and the starting point. */
 const selection = {
   partition: integer(0, PARTITION_MAX).optional()
-    .describe("Default: all, in the order of their times"),
+    .describe("Default: all partitions, merged by timestamp"),
   offset: integer(0, Number.MAX_SAFE_INTEGER).optional()
-    .describe("Begin with this offset, in each partition"),
-  time: z.string().max(40).regex(TIME, "write it as 2026-12-20T22:50:00Z, or as ms since 1970")
+    .describe("Start at this offset in each partition"),
+  time: z.string().max(40).regex(TIME, "expected 2026-12-20T22:50:00Z or Unix milliseconds")
     .optional()
     .describe(
-      "Begin with the first message at or after this time: ISO 8601, or ms since 1970. Without a zone: UTC",
+      "Start at the first message at or after this time: ISO 8601 (UTC by default) or Unix milliseconds",
     ),
   after: place.optional()
-    .describe("Read on behind an earlier page: its `after`. It counts more than the other starts"),
-  filter: z.string().max(1000).optional().describe("A text in the key or the value"),
+    .describe("The `after` cursor of an earlier page. It overrides `offset` and `time`"),
+  filter: z.string().max(1000).optional().describe("A substring of the key or value"),
   field: z.preprocess(
     (value) => value === undefined ? [] : [value].flat(),
-    z.array(z.string().max(1000).regex(CONDITION, "write it as user.id=42 or latency>100")).max(20),
+    z.array(
+      z.string().max(1000).regex(CONDITION, "expected a condition such as user.id=42 or latency>100"),
+    ).max(20),
   ).openapi({ type: "array", items: { type: "string", pattern: CONDITION.source } })
     .describe(
-      "A condition for values in JSON, such as `user.id=42` or `latency>100`. " +
-        "Values with more than 4 MiB, or 100,000 fields or items, never fit",
+      "A condition on JSON values, such as `user.id=42` or `latency>100`. " +
+        "Values with more than 4 MiB or 100,000 elements never match",
     ),
 };
 
-/** A page of messages to read. */
+/** Query parameters of a page request. */
 const MessagesQuery = z.object({
   ...selection,
   before: place.optional()
-    .describe("Read what is before a page: its `before`"),
+    .describe("The `before` cursor of an earlier page"),
   count: integer(1, 1000).default(50),
 });
 export type MessagesQuery = z.infer<typeof MessagesQuery>;
 
-/** Messages to follow. */
+/** Query parameters of a live stream. */
 const LiveQuery = z.object(selection);
 export type LiveQuery = z.infer<typeof LiveQuery>;
 
@@ -125,20 +127,20 @@ const readMessages = createRoute({
   method: "get",
   path,
   summary: "Read messages",
-  description: "Without `offset`, `time`, `after` or `before`: the newest ones. " +
-    "A filter looks at a limited number of messages: read on from `after` until `isEnd`.",
+  description: "Without `offset`, `time`, `after` or `before`, returns the latest messages. " +
+    "A filtered request scans a limited number of messages: continue from `after` until `isEnd`.",
   request: { params: TopicPath, query: MessagesQuery },
-  responses: { 200: jsonOf(MessagePage, "Messages in the order of their times"), ...PROBLEMS },
+  responses: { 200: jsonOf(MessagePage, "Messages in timestamp order"), ...PROBLEMS },
 });
 
 const followMessages = createRoute({
   tags,
   method: "get",
   path: `${path}/live`,
-  summary: "Follow new messages",
+  summary: "Stream new messages",
   description:
-    "Server-sent events, each with a `Message`. Its id is the place behind the message: " +
-    "browsers send it when they connect again, and go on there. Without a start: only new messages.",
+    "Server-sent events, each with one `Message`. The event id is a cursor, from which browsers " +
+    "resume when they reconnect. By default, the stream starts at the end of the topic.",
   request: {
     params: TopicPath,
     query: LiveQuery,
@@ -155,10 +157,10 @@ const postMessages = createRoute({
   method: "post",
   path,
   summary: "Append messages",
-  description: "The answer comes when a majority of the replicas has them on disk. " +
-    `A body in JSON is one message, or an array of them. Each line of \`${LINES_TYPE}\` is the value ` +
-    "of a message, whatever is in it, and is stored while others may still come. " +
-    "A body of any other type is the value of one message, as it is.",
+  description: "Responds when a majority of the replicas has the messages on disk. " +
+    `A JSON body is one message or an array of messages. With \`${LINES_TYPE}\`, each line is ` +
+    "the unparsed value of one message, and is stored as it arrives. " +
+    "A body of any other type is the raw value of one message.",
   request: {
     params: TopicPath,
     query: AppendQuery,
@@ -174,13 +176,13 @@ const postMessages = createRoute({
   responses: {
     200: jsonOf(
       z.union([MessagePosition, z.array(MessagePosition), LinesPosition]),
-      "Where they are: a place for one message, an array for an array, a summary for lines",
+      "The partition and offset: an object for one message, an array for an array, a range for lines",
     ),
     ...PROBLEMS,
   },
 });
 
-/** Makes the routes. */
+/** Creates the message routes. */
 export function messageRoutes(parts: HttpParts): App {
   const app = newApp();
   app.openapi(readMessages, async (context) => {
@@ -213,7 +215,7 @@ export function messageRoutes(parts: HttpParts): App {
     const ended = AbortSignal.any([session.finishing, context.req.raw.signal]);
     const { clock } = session.client;
     const body = liveEvents({ broker, clock, ended, isWhole, reader, topic });
-    // Otherwise nginx would collect the events, and pass them on when there are many.
+    // Disable nginx's response buffering, which would delay the events.
     const headers = { "content-type": "text/event-stream", "x-accel-buffering": "no" };
     return context.body(body, 200, headers);
   });
@@ -229,7 +231,7 @@ export function messageRoutes(parts: HttpParts): App {
     const appendParts = { ...parts, broker, clock, connection: session.number };
     if (type === LINES_TYPE) {
       if (idempotencyKey !== undefined || key !== undefined) {
-        const detail = "lines can't have a key or an Idempotency-Key: send an array in JSON";
+        const detail = "a line stream cannot have a key or an Idempotency-Key: send a JSON array";
         throw new HttpError(400, "invalidRequest", detail);
       }
       const lines = context.req.raw.body ?? new ReadableStream({ start: (none) => none.close() });
@@ -248,7 +250,7 @@ export function messageRoutes(parts: HttpParts): App {
       });
       return context.json(places[0]!, 200);
     }
-    // Its type has the bodies of other types, too.
+    // The inferred type also includes the bodies of the other media types.
     const body = context.req.valid("json") as NewMessage | NewMessage[];
     const defaults = {
       ...(key !== undefined && { key }),
@@ -262,10 +264,10 @@ export function messageRoutes(parts: HttpParts): App {
 }
 
 interface Reading {
-  /** A page of all messages is never short because the node is slow. */
+  /** Time limit of the scan. Unlimited without a filter, so that a slow node never returns a partial page. */
   readonly scanMsMax: number;
   readonly isBackward: boolean;
-  /** Where it begins. */
+  /** The starting point. */
   readonly selection: Selection;
   readonly reader: MergedReader;
   readonly topic: TopicDescription;
@@ -294,7 +296,7 @@ async function beginReading(
     topic,
     filter,
     turns: budgets.turns,
-    unpacking: parts.unpacking,
+    decompression: parts.decompression,
     longValues,
     ...(aheadBytesMax && { aheadBytesMax }),
   });
@@ -355,12 +357,12 @@ async function readPage(
   };
 }
 
-/** How long a page may be now, bytes. */
+/** Returns the current page size limit, in bytes. */
 export function pageBytes(budget: BufferBudget): number {
   return budget.has(PAGE_BYTES_MAX) ? PAGE_BYTES_MAX : SMALL_PAGE_BYTES;
 }
 
-/** Reserves memory for a page until the client has it; if there is none, the page is small. */
+/** Reserves memory for a page until the response is sent. Returns the page size limit, which is small if that fails. */
 export function takeBytes({ budgets, guard }: AcceptedClient, closed: AbortSignal): number {
   const budget = budgets.responses;
   if (closed.aborted || !budget.take(PAGE_BYTES_MAX)) return SMALL_PAGE_BYTES;

@@ -1,5 +1,5 @@
 /**
- * Routes for the metrics of the node that answers: Prometheus' text, and the same as JSON.
+ * Routes for this node's metrics, in Prometheus text format and in JSON.
  *
  * @module
  */
@@ -16,14 +16,14 @@ import { SharedReports } from "../../reports/mod.ts";
 import type { HttpParts } from "./open_http.ts";
 import { type App, type AppEnv, jsonOf, newApp, PROBLEMS } from "./routes.ts";
 
-/** Metrics by name. One with labels is a list of samples. */
+/** Metric values by name. A metric with labels is a list of samples. */
 export const MetricValues = z.record(
   z.string(),
   z.union([z.number(), z.array(z.looseObject({ value: z.number() }))]),
 ).openapi("MetricValues");
 export type MetricValues = z.infer<typeof MetricValues>;
 
-/** Makes the routes. `/metrics` is not in the OpenAPI document, since it is no part of the API. */
+/** Creates the metric routes. `/metrics` is not part of the API, so the OpenAPI document omits it. */
 export function metricRoutes({ hasPublicMetrics, reports }: HttpParts): App {
   const app = newApp();
   const serve = (format: MetricFormat, { isPublic }: { isPublic: boolean }) => {
@@ -31,7 +31,7 @@ export function metricRoutes({ hasPublicMetrics, reports }: HttpParts): App {
     return async (context: Context<AppEnv>) => {
       const { clock } = context.env.session.client;
       const broker = isPublic ? reports() : context.var.access.broker();
-      // With many partitions the text is long. So one is made at a time, and concurrent scrapers of a broker share it.
+      // The output is large with many partitions, so format one at a time and share it among concurrent scrapers.
       const text = await (texts ??= new SharedReports(clock)).ask(
         broker,
         async () => await formatMetrics(await broker.metrics(), { format, turns: clock.turns }),
@@ -45,7 +45,7 @@ export function metricRoutes({ hasPublicMetrics, reports }: HttpParts): App {
     tags: ["Cluster"],
     method: "get",
     path: "/v1/metrics",
-    summary: "The metrics of the node that answers",
+    summary: "Get this node's metrics",
     responses: { 200: jsonOf(MetricValues, "The samples of `/metrics`"), ...PROBLEMS },
   });
   return app;

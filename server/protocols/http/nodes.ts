@@ -1,5 +1,5 @@
 /**
- * Routes for the nodes, and for an overview of the cluster.
+ * Routes for nodes and for the cluster overview.
  *
  * @module
  */
@@ -22,43 +22,43 @@ import { type App, contentOf, jsonOf, newApp, PROBLEMS } from "./routes.ts";
 import type { NodeReport } from "../../common/mod.ts";
 import { count, integer, page, pageOf, PageQuery, time } from "./schemas.ts";
 
-/** Nodes are listed by their ids, and pages compare texts. */
+/** Width to which node ids are zero-padded, because pagination compares strings. */
 const ID_DIGITS = 10;
 
-/** A node of the cluster. What only the node itself knows is null while it doesn't answer. */
+/** A node of the cluster. Fields that the node itself reports are null while it is unreachable. */
 export const Node = z.object({
   id: count,
-  address: z.string().describe("Where clients reach it"),
-  raftAddress: z.string().describe("Where other nodes reach it"),
-  zone: z.string().nullable().describe("Its rack or data centre"),
-  machine: z.string().nullable().describe("The machine that it runs on"),
-  role: z.enum(["leader", "voter", "learner", "none"]).describe("In the metadata's Raft group"),
+  address: z.string().describe("Advertised address for clients"),
+  raftAddress: z.string().describe("Advertised address for other nodes"),
+  zone: z.string().nullable().describe("Rack or availability zone"),
+  machine: z.string().nullable().describe("The host that the node runs on"),
+  role: z.enum(["leader", "voter", "learner", "none"]).describe("Role in the metadata Raft group"),
   isLive: z.boolean(),
-  isDraining: z.boolean().describe("It is being removed"),
-  isDeclaredLost: z.boolean().describe("An operator has said that it never returns"),
-  leads: count.describe("Open segments that it leads"),
-  holds: count.describe("Segments of which it has a replica"),
+  isDraining: z.boolean().describe("Whether the node is being removed"),
+  isDeclaredLost: z.boolean().describe("Whether an operator declared the node permanently lost"),
+  leads: count.describe("Number of open segments that the node leads"),
+  holds: count.describe("Number of segment replicas on the node"),
   version: z.string().nullable(),
   isDiskFull: z.boolean().nullable(),
-  storageFailure: z.string().nullable().describe("Why its storage has failed"),
-  storedBytes: count.nullable().describe("Size of its data files"),
+  storageFailure: z.string().nullable().describe("The storage error, if storage has failed"),
+  storedBytes: count.nullable().describe("Size of the node's data files"),
   appended: z.object({ messages: count, bytes: count }).nullable()
-    .describe("Committed since its start in segments that it leads: two looks give the rate"),
+    .describe("Counters of the data committed as leader since the node started"),
   lastHour: z.object({
     secondsAgo: z.array(count),
     messages: z.array(count),
     bytes: z.array(count),
     commitP99Ms: z.array(z.number()),
-  }).nullable().describe("`appended` and `commitMs` as they were, the oldest values first"),
+  }).nullable().describe("History of `appended` and `commitMs`, oldest first"),
   commitMs: z.object({ p50: z.number(), p99: z.number() }).nullable()
-    .describe("How long the last commits took, milliseconds"),
+    .describe("Recent commit latency, in milliseconds"),
   replicationLag: count.nullable()
-    .describe("Messages that its followers still lack, where they lack most"),
+    .describe("Maximum follower lag of the segments that the node leads, in messages"),
   connections: count.nullable(),
 }).openapi("Node");
 export type Node = z.infer<typeof Node>;
 
-/** All nodes. */
+/** A page of nodes. */
 export const NodePage = z.object({ nodes: z.array(Node), ...page })
   .openapi("NodePage");
 export type NodePage = z.infer<typeof NodePage>;
@@ -73,10 +73,10 @@ export const SegmentLocation = z.object({
 }).openapi("SegmentLocation");
 export type SegmentLocation = z.infer<typeof SegmentLocation>;
 
-/** Something that needs attention. */
+/** A condition that needs an operator's attention. */
 export const ClusterProblem = z.object({
-  text: z.string().describe("What is wrong"),
-  advice: z.string().describe("What to do about it"),
+  text: z.string().describe("Description of the problem"),
+  advice: z.string().describe("Recommended action"),
   severity: z.enum(["error", "warning", "note"]),
 }).openapi("ClusterProblem");
 export type ClusterProblem = z.infer<typeof ClusterProblem>;
@@ -85,8 +85,8 @@ export type ClusterProblem = z.infer<typeof ClusterProblem>;
 export const BackgroundJob = z.object({
   node: count,
   name: z.string(),
-  state: z.enum(["ok", "failing", "stalled"]).describe("Transient failures leave it ok"),
-  lastSuccess: time.nullable().describe("Null: none since the node's start"),
+  state: z.enum(["ok", "failing", "stalled"]).describe("Remains `ok` after transient failures"),
+  lastSuccess: time.nullable().describe("null if the job has not succeeded since the node started"),
   lastError: z.object({ time, text: z.string() }).nullable(),
 }).openapi("BackgroundJob");
 export type BackgroundJob = z.infer<typeof BackgroundJob>;
@@ -97,43 +97,43 @@ export const Cluster = z.object({
   time,
   servedBy: count,
   nodes: z.array(Node),
-  expectedNodes: count.describe("The most nodes that it has had, unless an operator has set it"),
+  expectedNodes: count.describe("Expected cluster size. Default: the largest size so far"),
   topicCount: count,
   partitionCount: count,
   segmentCount: count,
   problems: z.array(ClusterProblem),
-  backgroundJobs: z.array(BackgroundJob).describe("Of all nodes that answer"),
-  backup: z.string().nullable().describe("With a bucket: where it is, and how far behind"),
+  backgroundJobs: z.array(BackgroundJob).describe("Background jobs of all reachable nodes"),
+  backup: z.string().nullable().describe("Backup location and lag, if a bucket is configured"),
   tieredStorage: z.array(z.string()).describe(
-    "With a bucket: when it was verified, what the cluster needs of it, in words",
+    "Human-readable verification and tiered storage status, if a bucket is configured",
   ),
   segments: z.array(z.object({
     topic: z.string(),
     partition: count,
     segments: z.array(SegmentLocation),
-  })).describe("The newest segments of the partitions that changed last, the oldest first"),
+  })).describe("The latest segments of the most recently changed partitions, oldest first"),
 }).openapi("Cluster");
 export type Cluster = z.infer<typeof Cluster>;
 
-/** The node that answers. */
+/** The node that serves the request. */
 export const LocalNode = z.object({
   id: count,
   clusterId: z.string(),
   version: z.string(),
-  backend: z.string().describe("How it writes to its disk: `io_uring` or `file`"),
+  backend: z.string().describe("Disk I/O backend: `io_uring` or `file`"),
   durability: z.string().describe("Default fsync policy of topics"),
   raftLeader: count.nullable(),
   nodeCount: count,
-  storageFailure: z.string().nullable().describe("Why its storage has failed"),
+  storageFailure: z.string().nullable().describe("The storage error, if storage has failed"),
 }).openapi("LocalNode");
 export type LocalNode = z.infer<typeof LocalNode>;
 
-/** How many nodes the cluster should have. */
+/** The expected cluster size. */
 export const ExpectedNodes = z.object({ count: z.int().min(1).max(2 ** 31 - 1) }).strict()
   .openapi("ExpectedNodes");
 export type ExpectedNodes = z.infer<typeof ExpectedNodes>;
 
-/** The node in a path. */
+/** The node's path parameter. */
 const NodePath = z.object({
   id: integer(1, 2 ** 31 - 1).openapi({ example: 1 }),
 });
@@ -145,8 +145,8 @@ const getCluster = createRoute({
   tags,
   method: "get",
   path: "/v1/cluster",
-  summary: "An overview of the cluster",
-  responses: { 200: jsonOf(Cluster, "Its nodes, newest segments and problems"), ...PROBLEMS },
+  summary: "Get an overview of the cluster",
+  responses: { 200: jsonOf(Cluster, "Nodes, latest segments and problems"), ...PROBLEMS },
 });
 
 const expectNodes = createRoute({
@@ -155,17 +155,17 @@ const expectNodes = createRoute({
   path: "/v1/cluster/expected-nodes",
   summary: "Set the expected number of nodes",
   description: "With fewer nodes, segments count as under-replicated. " +
-    "The number grows when nodes join. Lower it after you have removed nodes on purpose.",
+    "The number increases when nodes join. Lower it after permanently removing nodes.",
   request: { body: { required: true, ...contentOf(ExpectedNodes) } },
-  responses: { 204: { description: "It is set" }, ...PROBLEMS },
+  responses: { 204: { description: "The number was set" }, ...PROBLEMS },
 });
 
 const getLocalNode = createRoute({
   tags,
   method: "get",
   path: "/v1/node",
-  summary: "Describe the node that answers",
-  responses: { 200: jsonOf(LocalNode, "The node. It asks no other node"), ...PROBLEMS },
+  summary: "Describe this node",
+  responses: { 200: jsonOf(LocalNode, "The node's local view"), ...PROBLEMS },
 });
 
 const listNodes = createRoute({
@@ -191,19 +191,19 @@ const removeNode = createRoute({
   method: "delete",
   path,
   summary: "Remove a node from the cluster",
-  description: "Other nodes take over what it has, then it leaves. " +
-    "With `acceptLoss` a node that never returns is given up, and with it what only it may have.",
+  description: "Moves the node's replicas to other nodes, then removes it. " +
+    "`acceptLoss` declares a failed node lost, along with any data that has no other replica.",
   request: {
     params: NodePath,
     query: z.object({ acceptLoss: z.enum(["true", "false"]).default("false") }),
   },
-  responses: { 202: jsonOf(Node, "It has begun to leave"), ...PROBLEMS },
+  responses: { 202: jsonOf(Node, "The removal has started"), ...PROBLEMS },
 });
 
 /** The result of `POST /v1/cluster/secret-rotations`. */
 export const SecretRotation = z.object({
-  generation: count.describe("Number of rotations since the cluster began"),
-  unreachableNodes: z.array(count).describe("They get the new secret when they next connect"),
+  generation: count.describe("Number of rotations since the cluster was created"),
+  unreachableNodes: z.array(count).describe("Nodes that receive the secret when they reconnect"),
 }).openapi("SecretRotation");
 
 /** See {@link SecretRotation}. */
@@ -213,16 +213,16 @@ const rotateSecret = createRoute({
   tags,
   method: "post",
   path: "/v1/cluster/secret-rotations",
-  summary: "Replace the nodes' secret",
-  description: "Earlier join tokens, and the disks of removed nodes, give no access afterwards. " +
-    "No connection is interrupted. The removal of a node does this by itself.",
-  responses: { 200: jsonOf(SecretRotation, "It is replaced"), ...PROBLEMS },
+  summary: "Rotate the cluster secret",
+  description: "Invalidates earlier join tokens and the secret on the disks of removed nodes. " +
+    "No connection is interrupted. Removing a node rotates the secret automatically.",
+  responses: { 200: jsonOf(SecretRotation, "The secret was rotated"), ...PROBLEMS },
 });
 
 /** The result of `POST /v1/backup/folders`. */
 export const BackupFolder = z.object({
-  folder: z.string().describe("The folder of the bucket that the backup is written to from now on"),
-  previousFolder: z.string().describe("Keep it for as long as `GET /v1/cluster` names it"),
+  folder: z.string().describe("The bucket prefix that the backup is now written to"),
+  previousFolder: z.string().describe("The old prefix. Keep it while `GET /v1/cluster` lists it"),
 }).openapi("BackupFolder");
 
 /** See {@link BackupFolder}. */
@@ -232,13 +232,13 @@ const createBackupFolder = createRoute({
   tags,
   method: "post",
   path: "/v1/backup/folders",
-  summary: "Move the backup to a new folder",
-  description: "Declares this cluster the real one after a conflict with a copy of its machines. " +
-    "The old folder is closed, and its segments are copied.",
-  responses: { 202: jsonOf(BackupFolder, "The move has begun"), ...PROBLEMS },
+  summary: "Move the backup to a new prefix",
+  description: "Resolves a backup conflict with a clone of this cluster in favor of this one. " +
+    "The old prefix is closed, and its segments are copied.",
+  responses: { 202: jsonOf(BackupFolder, "The move has started"), ...PROBLEMS },
 });
 
-/** Makes the routes. */
+/** Creates the node and cluster routes. */
 export function nodeRoutes(): App {
   const app = newApp();
   app.openapi(getCluster, async (context) => {
@@ -268,7 +268,7 @@ export function nodeRoutes(): App {
       problems.push({
         severity: urgentCount > troubled.length ? "warning" : "note",
         text,
-        advice: "Solve those that are named first: most have the same cause",
+        advice: "Fix the listed problems first. Most have the same cause",
       });
     }
     return context.json({
@@ -331,7 +331,7 @@ export function nodeRoutes(): App {
   return app;
 }
 
-/** The coordinator is only asked if there is one: the overview is needed most when that doesn't answer. */
+/** Reports long-running transactions. Queries the coordinator only if one exists, because it may be unavailable. */
 async function oldTransactions(
   broker: Broker,
   statuses: Iterable<NodeStatus>,
@@ -341,8 +341,8 @@ async function oldTransactions(
   if (old === undefined) return [];
   return await broker.openTransactions().then(transactionProblems, (error) => [{
     severity: "warning",
-    text: `readers of ${old.partition} wait for a transaction of producer ${old.producerId}`,
-    advice: `Its coordinator can't say more (${problemOf(error).detail})`,
+    text: `consumers of ${old.partition} are blocked by a transaction of producer ${old.producerId}`,
+    advice: `Failed to get details from the transaction coordinator (${problemOf(error).detail})`,
   }]);
 }
 
@@ -362,7 +362,7 @@ async function findNode(
 ): Promise<Node> {
   const { statuses, nodes } = await lookAt(broker, listener);
   const node = nodes.find((node) => node.id === id);
-  if (node === undefined) throw new HttpError(404, "unknownNode", `there is no node ${id}`);
+  if (node === undefined) throw new HttpError(404, "unknownNode", `node ${id} not found`);
   return nodeOf(node, statuses.get(id));
 }
 

@@ -1,12 +1,12 @@
 /**
- * Routes for the offsets of a topic, and for the commits of consumers that are no members of their group.
+ * Routes that list a topic's offsets and commit offsets for standalone consumers.
  *
  * @module
  */
 
 import { createRoute, z } from "@hono/zod-openapi";
 import { errorCodeOf } from "../../common/mod.ts";
-import { NOBODY } from "../../features/groups/mod.ts";
+import { NON_MEMBER } from "../../features/groups/mod.ts";
 import { parsePartitionName } from "../../metadata/mod.ts";
 import { GroupName, GroupPath } from "./groups.ts";
 import { type App, contentOf, jsonOf, newApp, PROBLEMS } from "./routes.ts";
@@ -26,17 +26,19 @@ const TopicOffsets = z.object({
   topicId: z.string(),
   partitions: z.array(z.object({
     partition: count,
-    startOffset: count.describe("The log start offset: earlier messages were trimmed"),
-    endOffset: count.nullable().describe("The last stable offset; null: the leader doesn't answer"),
-    committedOffset: count.nullable().describe("That of `group`; null: it has none"),
+    startOffset: count.describe("The log start offset"),
+    endOffset: count.nullable().describe("Last stable offset; null if the leader is unavailable"),
+    committedOffset: count.nullable().describe("Committed offset of `group`; null if it has none"),
   })),
 }).openapi("TopicOffsets");
 
 const OffsetCommit = only({
   topic: TopicName,
-  topicId: z.string().max(36).optional().describe("If the topic has another id now: 410"),
+  topicId: z.string().max(36).optional().describe("Expected topic id. A mismatch returns 410"),
   offsets: listOf(only({
-    partition: count.max(PARTITION_MAX).optional().describe("Needed if the topic has several"),
+    partition: count.max(PARTITION_MAX).optional().describe(
+      "Required if the topic has more than one partition",
+    ),
     offset: count.describe("Offset of the next message to read"),
   })),
 }).openapi("OffsetCommit");
@@ -63,10 +65,10 @@ const commitOffsets = createRoute({
   summary: "Commit offsets",
   description: "The group must have no members. These offsets never expire.",
   request: { params: GroupPath, body: { required: true, ...contentOf(OffsetCommit) } },
-  responses: { 204: { description: "They are committed" }, ...PROBLEMS },
+  responses: { 204: { description: "The offsets were committed" }, ...PROBLEMS },
 });
 
-/** Makes the routes. */
+/** Creates the offset routes. */
 export function offsetRoutes(): App {
   const app = newApp();
   app.openapi(getOffsets, async (context) => {
@@ -81,9 +83,9 @@ export function offsetRoutes(): App {
         })
       ),
     );
-    // ⛔ The id before the commits. If the topic is re-created between them, the next fetch or commit is refused.
+    // ⛔ Read the topic id before the offsets. If the topic is recreated in between, the next fetch or commit fails.
     const topicId = ranges[0]!.topicId ?? (await mustDescribe(broker, topic)).topicId;
-    const commits = group === undefined ? null : await broker.groups.positionsOf(group, names);
+    const commits = group === undefined ? null : await broker.groups.fetchOffsets(group, names);
     const partitions = names.map((name, i) => {
       const { first: startOffset, stable: endOffset } = ranges[i]!, commit = commits?.get(name);
       if (commit instanceof Error) throw commit;
@@ -98,12 +100,12 @@ export function offsetRoutes(): App {
     const commits = [];
     for (const [index, offset] of new Map(offsets.map((each) => [each.partition, each.offset]))) {
       const partition = await partitions.onlyOf(partitionIn(topic, index));
-      // This throws for an unknown partition. The coordinator would commit the others.
+      // Fail the request for an unknown partition. The coordinator would still commit the other partitions.
       if (!partitions.isKnown(partition)) await broker.firstOffset(partition);
-      commits.push({ partition, offset, topicId, leaderEpoch: -1, metadata: "", isKept: true });
+      commits.push({ partition, offset, topicId, leaderEpoch: -1, metadata: "", isPermanent: true });
     }
-    await groups.coordinator(); // The first commit of a cluster creates the internal topic.
-    const errors = await groups.commit(context.req.valid("param").group, NOBODY, commits);
+    await groups.coordinator(); // creates the offsets topic on the cluster's first commit
+    const errors = await groups.commit(context.req.valid("param").group, NON_MEMBER, commits);
     for (const error of errors) if (error !== null) throw error;
     return context.body(null, 204);
   });

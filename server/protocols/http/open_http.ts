@@ -1,5 +1,5 @@
 /**
- * Makes the sessions of HTTP clients.
+ * The session factory for HTTP clients.
  *
  * @module
  */
@@ -12,24 +12,24 @@ import type { OpenSession } from "../mod.ts";
 import { HttpSession } from "./http_session.ts";
 import type { NodeNames } from "./request_guard.ts";
 
-/** What the sessions need. */
+/** Dependencies of HTTP sessions. */
 export interface HttpParts {
   readonly crc32c: Crc32c;
-  /** Largest request that holds messages, bytes. */
+  /** Maximum size of a request with messages, in bytes. */
   readonly maxFrameBytes: number;
   /** Whether the connections are encrypted. */
   readonly isEncrypted: boolean;
-  readonly unpacking: DecompressionBudget;
-  /** Returns the files of the web console; `null`: there is none. */
+  readonly decompression: DecompressionBudget;
+  /** Loads the web console's files. `null` if there is no console. */
   readonly loadConsole: (() => Promise<ConsoleFiles>) | null;
-  /** The node's own reports, for those that have no user. */
+  /** Returns the node's reports without authorization, for health checks and public metrics. */
   readonly reports: () => Pick<Broker, "metrics" | "notReadyReason">;
-  /** Whether `/metrics` needs no login. */
+  /** Whether `/metrics` is served without authentication. */
   readonly hasPublicMetrics: boolean;
   readonly names: () => NodeNames;
 }
 
-/** Returns the function that makes a session for each client. */
+/** Returns a factory that creates a session for each client. */
 export function openHttp(parts: HttpParts): OpenSession {
   let server: ReturnType<typeof load> | null = null;
   let sessions = 0;
@@ -38,7 +38,7 @@ export function openHttp(parts: HttpParts): OpenSession {
   };
 }
 
-/** Its libraries take 20 MB and a tenth of a second to load, so nodes without HTTP clients don't. */
+/** Loads the HTTP server lazily, because its libraries cost 20 MB and 100 ms. */
 async function load(parts: HttpParts) {
   const { HttpServer } = await import("./http_server.ts");
   return new HttpServer(parts);

@@ -1,8 +1,8 @@
 /**
- * Where a reader is in a topic, as a text: `0:17,1:5@id` is before offset 17 of partition 0 and offset 5 of partition 1, in
- * the topic with this id. Clients pass it back to read on. If the topic has more partitions by then, they are read, too.
+ * Page cursors. `0:17,1:5@id` points before offset 17 of partition 0 and offset 5 of partition 1 in the topic with this
+ * id. A client passes the cursor back to continue. Partitions that were added in the meantime are then included.
  *
- * `00:17@id` is in a topic that had one partition, and `0:17@id` is that of a reader who wants no other one.
+ * With one partition, `00:17@id` selects the entire topic and `0:17@id` selects only that partition.
  *
  * @module
  */
@@ -14,18 +14,18 @@ import type { Places } from "./merged_reader.ts";
 import { timeMsOf } from "./message_json.ts";
 import { HttpError } from "./problems.ts";
 
-/** Partitions that are read together. Each page reads all of them, and each place names all of them. */
+/** Maximum number of partitions per cursor. Each page reads all of them, and the cursor lists all of them. */
 const TOGETHER_MAX = 100;
 
-/** What a reader reads of a topic. */
+/** A decoded page cursor. */
 export interface Selection {
-  /** Where it is. */
+  /** Read offsets by partition. */
   readonly places: Places;
-  /** Whether it reads all partitions, also those that the topic gets later. */
+  /** Whether all partitions are selected, including those added later. */
   readonly isWhole: boolean;
 }
 
-/** Returns the text of places. */
+/** Encodes a page cursor. */
 export function formatPageCursor({ isWhole, places }: Selection, topicId: string): string {
   const mark = isWhole && places.size === 1 ? "0" : "";
   const list = [...places].map(([partition, offset]) => `${partition}:${offset}`).join();
@@ -43,13 +43,13 @@ export function parsePageCursor(text: string, topic: TopicDescription): Selectio
     topic.partitions[partition] !== undefined && Number.isSafeInteger(offset)
   );
   if (list === undefined || !isKnown || places.size > TOGETHER_MAX) {
-    throw new HttpError(400, "invalidRequest", `${text} is no place in ${topic.name}`);
+    throw new HttpError(400, "invalidRequest", `invalid cursor ${text} for topic ${topic.name}`);
   }
   if (topicId !== topic.topicId) throw new TopicRecreatedError(topic.name);
   const isWhole = places.size > 1 || text.startsWith("00:");
   if (isWhole) {
     for (const partition of partitionsOf(topic, undefined)) {
-      // All of its messages are new.
+      // A new partition is read from the start.
       if (!places.has(partition)) places.set(partition, 0);
     }
   }
@@ -61,19 +61,19 @@ export function partitionsOf(topic: TopicDescription, partition: number | undefi
   const all = topic.partitions.map(({ index }) => index);
   if (partition !== undefined) {
     if (all.includes(partition)) return [partition];
-    const detail = `${topic.name} has no partition ${partition}: it has ${all.length}, from 0 on`;
+    const detail = `${topic.name} has no partition ${partition}: expected 0 to ${all.length - 1}`;
     throw new HttpError(404, "unknownTopic", detail);
   }
   if (all.length <= TOGETHER_MAX) return all;
   throw new HttpError(
     400,
     "partitionNeeded",
-    `${topic.name} has ${all.length} partitions, and ${TOGETHER_MAX} are the most that can be read ` +
-      `together: name one with \`partition\``,
+    `${topic.name} has ${all.length} partitions, but a request can read at most ${TOGETHER_MAX}: ` +
+      `select one with \`partition\``,
   );
 }
 
-/** The places behind the last messages that are decided. */
+/** Returns the last stable offset of each partition. */
 export function endsOf(
   broker: Broker,
   topic: TopicDescription,
@@ -84,7 +84,7 @@ export function endsOf(
   });
 }
 
-/** The places of the first messages at or after a time. @throws {HttpError} */
+/** Returns each partition's first offset at or after a time. @throws {HttpError} */
 export function pagePositionsAt(
   broker: Broker,
   topic: TopicDescription,
@@ -92,7 +92,7 @@ export function pagePositionsAt(
 ): Promise<Places> {
   const timeMs = timeMsOf(time);
   if (Number.isNaN(timeMs)) {
-    const detail = `time=${time} is no time: use one such as 2026-12-20T22:50:23Z`;
+    const detail = `invalid time ${time}: expected a time such as 2026-12-20T22:50:23Z`;
     throw new HttpError(400, "invalidRequest", detail);
   }
   return pagePositionsBy(partitions, async (partition) => {

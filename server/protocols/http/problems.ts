@@ -1,5 +1,5 @@
 /**
- * The one table from the broker's errors to HTTP statuses, and the body that tells an error (RFC 9457).
+ * Maps broker errors to HTTP status codes and problem details (RFC 9457).
  *
  * @module
  */
@@ -9,16 +9,16 @@ import { type ErrorCode, errorCodeOf, wireMessage } from "../../common/mod.ts";
 import { GroupError, type GroupProblem } from "../../features/groups/mod.ts";
 import { z } from "@hono/zod-openapi";
 
-/** Why a request failed (RFC 9457). `code` is stable, `detail` is for people. */
+/** Problem details (RFC 9457). `code` is stable, and `detail` is human-readable. */
 export const Problem = z.object({
   title: z.string(),
   status: z.int(),
   detail: z.string(),
-  code: z.string().describe("A stable name for the kind of error, such as `unknownTopic`"),
+  code: z.string().describe("A stable error code, such as `unknownTopic`"),
 }).openapi("Problem");
 export type Problem = z.infer<typeof Problem>;
 
-/** 503 and 504: the same request may succeed later. */
+/** The status of each error code. 503 and 504 are transient. */
 const STATUSES: Readonly<Record<ErrorCode, number>> = {
   refused: 409,
   internal: 500,
@@ -54,35 +54,35 @@ const STATUSES: Readonly<Record<ErrorCode, number>> = {
   unknownQueue: 404,
 };
 
-/** The same for what groups refuse, if it isn't 409. What only members are told isn't here: none uses HTTP. */
+/** Statuses of group errors. The default is 409. Membership errors are omitted, because members don't use HTTP. */
 const GROUP_STATUSES: Partial<Record<GroupProblem, number>> = {
   unavailable: 503,
   invalidGroup: 400,
   unknownGroup: 404,
 };
 
-/** The type of {@link problemResponse}. */
+/** The media type of {@link problemResponse}. */
 export const PROBLEM_TYPE = "application/problem+json";
 
 const TITLES: Readonly<Record<number, string>> = {
-  400: "The request is invalid",
-  401: "Log in first",
-  403: "You may not do this",
-  404: "There is no such thing",
-  405: "The method is not allowed here",
-  409: "This is impossible in the present state",
-  410: "This is no longer there",
-  413: "This is too large",
-  415: "The body has the wrong type",
-  421: "The request is for another host",
-  431: "The request's head is too large",
-  500: "The node has failed",
-  503: "Not available now: try again",
-  504: "The outcome is unknown",
-  507: "The disk is full",
+  400: "Bad Request",
+  401: "Unauthorized",
+  403: "Forbidden",
+  404: "Not Found",
+  405: "Method Not Allowed",
+  409: "Conflict",
+  410: "Gone",
+  413: "Content Too Large",
+  415: "Unsupported Media Type",
+  421: "Misdirected Request",
+  431: "Request Header Fields Too Large",
+  500: "Internal Server Error",
+  503: "Service Unavailable",
+  504: "Gateway Timeout",
+  507: "Insufficient Storage",
 };
 
-/** An error that only HTTP has. */
+/** An HTTP-specific error with an explicit status. */
 export class HttpError extends Error {
   override readonly name = "HttpError";
   constructor(
@@ -95,18 +95,18 @@ export class HttpError extends Error {
   }
 }
 
-/** The same error for a client, with more to tell. */
+/** Wraps an error, keeping its status and code and appending `more` to its detail. */
 export function explained(error: unknown, more: string): HttpError {
   const { code, detail, status } = problemOf(error);
   return new HttpError(status, code, `${detail}: ${more}`, { cause: error });
 }
 
-/** What a client is told about an error. */
+/** Converts an error to problem details. */
 export function problemOf(error: unknown): Problem {
   const { code, status } = placeOf(error);
   const isOwn = error instanceof HttpError || error instanceof HTTPException;
   const detail = status === 415 && !(error instanceof HttpError)
-    ? "send it with the header Content-Type: application/json"
+    ? "expected Content-Type: application/json"
     : isOwn
     ? error.message
     : wireMessage(error);
@@ -123,7 +123,7 @@ function placeOf(error: unknown): { code: string; status: number } {
   return { code, status: STATUSES[code] };
 }
 
-/** The response for an error. */
+/** Converts an error to a response. */
 export function problemResponse(error: unknown): Response {
   const problem = problemOf(error);
   return new Response(`${JSON.stringify(problem)}\n`, {

@@ -1,5 +1,5 @@
 /**
- * Routes for operators of queues: purge, seek, and single dead letters.
+ * Administrative queue routes: purge, seek, and listing and redriving individual dead letters.
  *
  * @module
  */
@@ -12,59 +12,59 @@ import { QUEUE_PATH, QueueParams } from "./queues.ts";
 import { type App, contentOf, jsonOf, newApp, PROBLEMS } from "./routes.ts";
 import { count, integer, only, PARTITION_MAX, time } from "./schemas.ts";
 
-/** What a purge has dropped. */
+/** The result of a purge. */
 export const QueuePurge = z.object({
-  purged: count.describe("Jobs that were waiting or delayed when the purge began"),
+  purged: count.describe("Number of jobs that were waiting or delayed when the purge started"),
 }).openapi("QueuePurge");
 export type QueuePurge = z.infer<typeof QueuePurge>;
 
 const seekOptions = {
   partition: count.max(PARTITION_MAX).optional().describe("Default: all"),
-  dryRun: z.boolean().optional().describe("Only say what would change"),
+  dryRun: z.boolean().optional().describe("Return the changes without applying them"),
 };
 
-/** Where to move a queue. */
+/** The target of a seek. */
 export const QueueSeek = z.union([
   only({ ...seekOptions, offset: count }),
   only({
     ...seekOptions,
-    time: z.iso.datetime({ offset: true, error: "write it as 2026-12-20T22:50:00Z" }),
-  }).describe("To the first message at or after this time"),
+    time: z.iso.datetime({ offset: true, error: "expected a time such as 2026-12-20T22:50:00Z" }),
+  }).describe("Seek to the first message at or after this time"),
   only({ ...seekOptions, to: z.enum(["earliest", "latest"]) }),
 ]).openapi("QueueSeek");
 export type QueueSeek = z.infer<typeof QueueSeek>;
 
-/** What a seek changes. */
+/** The offsets that a seek changes. */
 export const QueueChanges = z.object({
   changes: z.array(z.object({
     partition: count,
-    from: count.describe("The first unfinished offset before the seek"),
+    from: count.describe("The first unacknowledged offset before the seek"),
     to: count,
   })),
 }).openapi("QueueChanges");
 export type QueueChanges = z.infer<typeof QueueChanges>;
 
-/** A dead letter that was not sent back. */
+/** A dead letter that has not been redriven. */
 export const DeadLetter = z.object({
   deadLetterOffset: count.describe(
-    "Its offset in the dead-letter topic. Name it to send the letter back",
+    "Offset in the dead-letter topic. Pass it to redrive this dead letter",
   ),
-  partition: count.describe("The partition of its job"),
-  offset: count.describe("The offset of its job"),
+  partition: count.describe("Partition of the original message"),
+  offset: count.describe("Offset of the original message"),
   attempts: count,
   reason: z.string(),
-  time: time.nullable().describe("When the letter was written"),
+  time: time.nullable().describe("When the dead letter was written"),
   preview: z.string().nullable()
-    .describe("The beginning of its value. It needs `read` on the dead-letter topic"),
+    .describe("A prefix of the value. Requires `read` on the dead-letter topic"),
 }).openapi("DeadLetter");
 export type DeadLetter = z.infer<typeof DeadLetter>;
 
-/** A page of them, the oldest first. */
+/** A page of dead letters, oldest first. */
 export const DeadLetterPage = z.object({
-  topic: z.string().describe("The dead-letter topic; empty: the queue has none"),
+  topic: z.string().describe("The dead-letter topic; empty if the queue has none"),
   letters: z.array(DeadLetter),
   next: count.nullable().describe(
-    "`from` for the next page, also after an empty one; null: the end",
+    "`from` for the next page, even if this page is empty; null on the last page",
   ),
 }).openapi("DeadLetterPage");
 export type DeadLetterPage = z.infer<typeof DeadLetterPage>;
@@ -76,20 +76,21 @@ const purge = createRoute({
   tags,
   method: "post",
   path: `${QUEUE_PATH}/purge`,
-  summary: "Drop all waiting and delayed jobs",
-  description: "Workers keep the jobs that they have. Dead letters and the topic don't change.",
+  summary: "Purge all waiting and delayed jobs",
+  description: "Acquired jobs, dead letters and the topic are not affected.",
   request: { params: QueueParams },
-  responses: { 200: jsonOf(QueuePurge, "It is on disk"), ...PROBLEMS },
+  responses: { 200: jsonOf(QueuePurge, "The purge is durable"), ...PROBLEMS },
 });
 
 const seek = createRoute({
   tags,
   method: "post",
   path: `${QUEUE_PATH}/seek`,
-  summary: "Move a queue to an offset or a time",
-  description: "Earlier jobs are finished, and all later messages are new jobs. All leases end.",
+  summary: "Seek a queue to an offset or a time",
+  description:
+    "Earlier messages count as acknowledged, and later ones become new jobs. All leases are revoked.",
   request: { params: QueueParams, body: { required: true, ...contentOf(QueueSeek) } },
-  responses: { 200: jsonOf(QueueChanges, "What has changed, or would change"), ...PROBLEMS },
+  responses: { 200: jsonOf(QueueChanges, "The old and new offsets"), ...PROBLEMS },
 });
 
 const listDeadLetters = createRoute({
@@ -98,10 +99,10 @@ const listDeadLetters = createRoute({
   path: `${QUEUE_PATH}/dead-letters`,
   summary: "List dead letters",
   description:
-    "Those in the queue's present `errors.deadletterqueue.topic.name` that were not sent back.",
+    "Lists the dead letters in the queue's current `errors.deadletterqueue.topic.name` that have not been redriven.",
   request: {
     params: QueueParams,
-    query: z.object({ from: offset.default(0).describe("`next` of the page before") }),
+    query: z.object({ from: offset.default(0).describe("`next` from the previous page") }),
   },
   responses: { 200: jsonOf(DeadLetterPage, "A page"), ...PROBLEMS },
 });
@@ -110,12 +111,12 @@ const redriveSingle = createRoute({
   tags,
   method: "post",
   path: `${QUEUE_PATH}/dead-letters/{offset}/redrive`,
-  summary: "Send one dead letter back (redrive)",
+  summary: "Redrive one dead letter",
   request: { params: QueueParams.extend({ offset: offset.describe("Its `deadLetterOffset`") }) },
-  responses: { 204: { description: "Its job waits again" }, ...PROBLEMS },
+  responses: { 204: { description: "The job is available again" }, ...PROBLEMS },
 });
 
-/** Makes the routes. */
+/** Creates the administrative queue routes. */
 export function queueOperationRoutes(): App {
   const app = newApp();
   app.openapi(purge, async (context) => {
@@ -149,11 +150,11 @@ export function queueOperationRoutes(): App {
     if (outcome === "done") return context.body(null, 204);
     if (outcome === "deleted") {
       const detail =
-        `the message of dead letter ${deadLetterOffset} is no longer in ${name.topic}, and can't be appended again`;
+        `the message of dead letter ${deadLetterOffset} was deleted from ${name.topic} and cannot be appended again`;
       throw new HttpError(410, "offsetOutOfRange", detail);
     }
     const detail =
-      `queue ${name.queue} has no dead letter at offset ${deadLetterOffset}, or it was sent back already`;
+      `queue ${name.queue} has no dead letter at offset ${deadLetterOffset}, or it was already redriven`;
     throw new HttpError(404, "unknownDeadLetter", detail);
   });
   return app;

@@ -1,7 +1,7 @@
 /**
- * Routes for queues: what workers do, and what operators see.
+ * Queue routes for workers and operators.
  *
- * A receipt is `partition.offset.holder`. The holder is random, and differs from take to take.
+ * A receipt is `partition.offset.holder`. The lease holder is a random id, generated for each take request.
  *
  * @module
  */
@@ -40,43 +40,43 @@ import {
 } from "./schemas.ts";
 import { Setting, SettingChanges, settingsJson } from "./settings.ts";
 
-/** Messages in one request. */
+/** Maximum number of messages per request. */
 const JOBS_MAX = 1000;
-/** Shorter than the time after which proxies usually give a request up. */
+/** Maximum long-poll time, in milliseconds. It is below the usual proxy timeout. */
 const WAIT_MS_MAX = 50_000;
 const REASON_CHARS_MAX = 200;
 const RECEIPT = /^(\d{1,5})\.(\d{1,15})\.(\w{16})$/;
 const LEASE_LOST =
-  "the lease has ended, and the job is with another worker, finished, dead or queued again";
+  "the lease has expired, and the job was redelivered, acknowledged, dead-lettered or requeued";
 const OF_HTTP = { isShareGroup: false };
 
-/** A message that a worker has taken. */
+/** A message that a worker has acquired. */
 export const Job = Message.extend({
-  receipt: z.string().describe("Name it to accept, release, reject or extend the job"),
-  attempt: count.describe("1 the first time"),
+  receipt: z.string().describe("Pass it to accept, release, reject or extend the job"),
+  attempt: count.describe("The delivery attempt, starting at 1"),
 }).openapi("Job");
 export type Job = z.infer<typeof Job>;
 
-/** What a worker gets. */
+/** The response to a take request. */
 export const Jobs = z.object({
   jobs: z.array(Job),
-  leaseMs: count.describe("Nobody else gets them for so long"),
+  leaseMs: count.describe("Lease duration. No other worker receives the jobs during it"),
   attemptsMax: count.describe("The queue's `share.delivery.count.limit`"),
   alone: z.boolean().describe(
-    "The only job is a retry that must be isolated: run it while the process runs no other job",
+    "Whether the single job is an isolated retry. The process should run no other job concurrently",
   ),
   afterExpiry: z.boolean().describe(
-    "That job's previous lease expired without a result, so its worker may have crashed",
+    "Whether that job's previous lease expired unacknowledged, so its worker may have crashed",
   ),
 }).openapi("Jobs");
 export type Jobs = z.infer<typeof Jobs>;
 
-/** What became of each receipt. */
+/** The result for each receipt. */
 export const JobResults = z.object({
   results: z.array(z.object({
     receipt: z.string(),
     code: z.string().describe(
-      "`done`, `leaseLost`, or the code of a problem such as `unavailable`",
+      "`done`, `leaseLost`, or an error code such as `unavailable`",
     ),
     detail: z.string().optional(),
   })),
@@ -84,38 +84,40 @@ export const JobResults = z.object({
 export type JobResults = z.infer<typeof JobResults>;
 
 const numbers = {
-  waiting: count.describe("Messages that a worker could get now"),
-  taken: count.describe("Messages that workers have"),
-  delayed: count.describe("Messages that wait for their time, as far as the queue has looked"),
-  dying: count.describe("Dead messages whose letters are not written yet"),
-  deadLetters: count.describe("Dead letters that were not sent back"),
-  retried: count.describe("Attempts that have failed and were repeated, ever"),
-  dead: count.describe("Messages that have died, ever"),
+  waiting: count.describe("Messages available for delivery"),
+  taken: count.describe("Messages acquired by workers"),
+  delayed: count.describe("Delayed messages, in the range that the queue has scanned"),
+  dying: count.describe("Failed messages whose dead letters are not written yet"),
+  deadLetters: count.describe("Dead letters that have not been redriven"),
+  retried: count.describe("Total number of failed delivery attempts that were retried"),
+  dead: count.describe("Total number of messages that failed permanently"),
   lost: count.describe(
-    "Messages that were deleted, or lost in a restore, before they were finished",
+    "Messages that were deleted, or lost in a restore, before they were acknowledged",
   ),
-  oldestTime: time.nullable().describe("The time of the first waiting message"),
-  isFull: z.boolean().describe("So many are delayed or dying that no new messages are given out"),
+  oldestTime: time.nullable().describe("Timestamp of the first available message"),
+  isFull: z.boolean().describe(
+    "Whether delivery of new messages is paused because too many are delayed or archiving",
+  ),
   problem: z.string().nullable().describe(
-    "What is wrong with its dead letters or delayed messages",
+    "The current error with dead letters or delayed messages, if any",
   ),
 };
 
-/** A queue in a list. */
+/** A queue's summary, as listed. */
 export const Queue = z.object({
   topic: z.string(),
   name: z.string(),
   ...numbers,
-  unavailablePartitions: count.describe("Partitions that don't answer. The numbers lack them"),
+  unavailablePartitions: count.describe("Unavailable partitions, which the counts exclude"),
 }).openapi("Queue");
 export type Queue = z.infer<typeof Queue>;
 
-/** Everything about one queue. */
+/** A queue with its workers, partitions and settings. */
 export const QueueDetails = Queue.extend({
-  workers: z.array(z.object({ worker: z.string(), taken: count })).describe("Who has messages"),
+  workers: z.array(z.object({ worker: z.string(), taken: count })).describe("The lease holders"),
   partitions: z.array(z.object({
     partition: count,
-    start: count.describe("All messages before this offset are finished"),
+    start: count.describe("Start offset. No message before it is pending"),
     end: count,
     ...numbers,
   })),
@@ -127,28 +129,28 @@ export type QueueDetails = z.infer<typeof QueueDetails>;
 export const QueuePage = z.object({ queues: z.array(Queue), ...page }).openapi("QueuePage");
 export type QueuePage = z.infer<typeof QueuePage>;
 
-/** What happened to dead letters. */
+/** The result of a redrive. */
 export const RedriveResult = z.object({
-  sent: count.describe("Their messages wait again"),
-  deleted: count.describe("Neither the topic nor a letter has the message any more"),
-  left: count.describe("Repeat the request for these, when workers have made room"),
+  sent: count.describe("Dead letters whose messages are available again"),
+  deleted: count.describe("Messages that exist neither in the topic nor in a dead letter"),
+  left: count.describe("Dead letters that did not fit. Retry when the queue has capacity"),
 }).openapi("RedriveResult");
 export type RedriveResult = z.infer<typeof RedriveResult>;
 
-/** A message that isn't finished. */
+/** A message that has not been acknowledged yet. */
 export const PendingMessage = z.object({
   partition: count,
   offset: count,
   state: z.enum(["waiting", "delayed", "taken"]),
-  attempts: count.describe("Attempts that have ended"),
-  dueTime: time.nullable().describe("When a delayed one is due"),
-  worker: z.string().nullable().describe("Who has a taken one"),
-  time: time.nullable().describe("The time of the message"),
-  preview: z.string().nullable().describe("The beginning of its value"),
+  attempts: count.describe("Number of completed delivery attempts"),
+  dueTime: time.nullable().describe("When the message is due, if it is delayed"),
+  worker: z.string().nullable().describe("The lease holder, if the message is acquired"),
+  time: time.nullable().describe("The message's timestamp"),
+  preview: z.string().nullable().describe("A prefix of the value"),
 }).openapi("PendingMessage");
 export type PendingMessage = z.infer<typeof PendingMessage>;
 
-/** The first of them. */
+/** A sample of a queue's pending messages. */
 export const PendingMessages = z.object({ jobs: z.array(PendingMessage) }).openapi(
   "PendingMessages",
 );
@@ -156,15 +158,15 @@ export type PendingMessages = z.infer<typeof PendingMessages>;
 
 /** The path of a queue. */
 export const QUEUE_PATH = "/v1/topics/{topic}/queues/{queue}";
-/** Its parameters. */
+/** The parameters of {@link QUEUE_PATH}. */
 export const QueueParams = z.object({
   topic: TopicName,
   queue: z.string().min(1).max(QUEUE_NAME_CHARS_MAX).openapi({ example: "senders" }),
 });
-const receipts = listOf(z.string().regex(RECEIPT, "give a receipt as `take` has returned it"))
-  .refine(({ length }) => length <= JOBS_MAX, `a request has at most ${JOBS_MAX} receipts`);
+const receipts = listOf(z.string().regex(RECEIPT, "expected a receipt returned by `take`"))
+  .refine(({ length }) => length <= JOBS_MAX, `expected at most ${JOBS_MAX} receipts`);
 const reason = z.string().optional()
-  .describe(`For the dead letter, which has its first ${REASON_CHARS_MAX} characters`);
+  .describe(`Stored in the dead letter, truncated to ${REASON_CHARS_MAX} characters`);
 
 const tags = ["Queues"];
 const path = QUEUE_PATH, params = QueueParams;
@@ -191,8 +193,8 @@ const putQueue = createRoute({
   tags,
   method: "put",
   path,
-  summary: "Create a queue, or change its settings",
-  description: "Queues of the same name on other topics have the same settings.",
+  summary: "Create a queue or change its settings",
+  description: "Settings are shared by all queues with the same name, across topics.",
   request: { params, body: { required: true, ...contentOf(only({ settings: SettingChanges })) } },
   responses: { 200: jsonOf(QueueDetails, "The queue"), ...PROBLEMS },
 });
@@ -205,28 +207,30 @@ const deleteQueue = createRoute({
   description:
     "The topic keeps its messages. Workers get `unknownQueue` until PUT creates the queue again.",
   request: { params },
-  responses: { 204: { description: "It is gone" }, ...PROBLEMS },
+  responses: { 204: { description: "The queue was deleted" }, ...PROBLEMS },
 });
 
 const take = createRoute({
   tags,
   method: "post",
   path: `${path}/take`,
-  summary: "Take messages for a time",
+  summary: "Acquire jobs with a lease",
   description:
     "Creates the queue, unless it was deleted or the topic has `auto.create.queues.enable=false`.",
   request: {
     params,
     query: z.object({
-      count: integer(1, JOBS_MAX).default(1).describe("The most messages to take"),
-      waitMs: integer(0, WAIT_MS_MAX).default(0).describe("How long to wait if there are none"),
+      count: integer(1, JOBS_MAX).default(1).describe("Maximum number of jobs to acquire"),
+      waitMs: integer(0, WAIT_MS_MAX).default(0).describe("Maximum time to wait for a job"),
       leaseMs: integer(1, LEASE_MS_MAX).optional().describe(
         "Default: the queue's `share.record.lock.duration.ms`",
       ),
-      worker: z.string().max(100).optional().describe("A name for reports. Default: the address"),
+      worker: z.string().max(100).optional().describe(
+        "The worker's name in reports. Default: the client's address",
+      ),
     }),
   },
-  responses: { 200: jsonOf(Jobs, "The jobs; none if the time is over"), ...PROBLEMS },
+  responses: { 200: jsonOf(Jobs, "The jobs; empty if the wait timed out"), ...PROBLEMS },
 });
 
 function acknowledgeRoute<
@@ -242,47 +246,50 @@ function acknowledgeRoute<
     path: `${path}/${action}`,
     summary,
     request: { params, body: { required: true, ...contentOf(only({ receipts, ...more })) } },
-    responses: { 200: jsonOf(JobResults, "A result for each, once it is on disk"), ...PROBLEMS },
+    responses: { 200: jsonOf(JobResults, "The durable result for each receipt"), ...PROBLEMS },
   });
 }
 
-const accept = acknowledgeRoute("accept", { summary: "Finish jobs", more: {} });
+const accept = acknowledgeRoute("accept", { summary: "Acknowledge completed jobs", more: {} });
 const release = acknowledgeRoute("release", {
-  summary: "Give jobs back for another attempt",
+  summary: "Release jobs for another delivery attempt",
   more: {
     reason,
-    delayMs: count.max(DELAY_MS_MAX).optional().describe("Default: the queue's"),
+    delayMs: count.max(DELAY_MS_MAX).optional().describe("Default: the queue's retry delay"),
     begun: z.boolean().optional().describe(
-      "false: the worker has not begun these jobs. They lose no attempt, and have no default delay",
+      "false if the worker has not started these jobs. No attempt is counted, and no default delay applies",
     ),
   },
 });
 const reject = acknowledgeRoute("reject", {
-  summary: "Send jobs to the dead letters",
+  summary: "Reject and dead-letter jobs",
   more: { reason },
 });
 const extend = acknowledgeRoute("extend", {
-  summary: "Keep jobs for longer",
-  more: { leaseMs: count.min(1).max(LEASE_MS_MAX).optional().describe("From now on") },
+  summary: "Renew the leases of jobs",
+  more: {
+    leaseMs: count.min(1).max(LEASE_MS_MAX).optional().describe("New lease duration, from now"),
+  },
 });
 
 const redriveMessages = createRoute({
   tags,
   method: "post",
   path: `${path}/redrive`,
-  summary: "Send dead letters back",
+  summary: "Redrive dead letters",
   description:
-    "Their messages wait again, in this queue only. One that was deleted is appended again.",
+    "Makes their messages available again, in this queue only. A deleted message is appended again.",
   request: { params },
-  responses: { 200: jsonOf(RedriveResult, "What has happened"), ...PROBLEMS },
+  responses: { 200: jsonOf(RedriveResult, "The result of the redrive"), ...PROBLEMS },
 });
 
 const listJobs = createRoute({
   tags,
   method: "get",
   path: `${path}/jobs`,
-  summary: "Show jobs that aren't finished",
-  description: "The first ten of each state. Of hundreds of delayed ones, most are only counted.",
+  summary: "List pending jobs",
+  description:
+    "Returns the first ten jobs in each state. If hundreds are delayed, most are only counted.",
   request: {
     params,
     query: z.object({
@@ -296,9 +303,9 @@ const decide = createRoute({
   tags,
   method: "post",
   path: `${path}/jobs/{partition}/{offset}/{action}`,
-  summary: "Release such a job, or put it aside",
+  summary: "Release or reject a pending job",
   description:
-    "Needs no receipt. `release`: it is due at once. `reject`: it goes to the dead letters.",
+    "Requires no receipt. `release` makes the job available immediately. `reject` dead-letters it.",
   request: {
     params: params.extend({
       partition: integer(0, PARTITION_MAX),
@@ -306,17 +313,17 @@ const decide = createRoute({
       action: z.enum(["release", "reject"]),
     }),
   },
-  responses: { 204: { description: "It is on disk" }, ...PROBLEMS },
+  responses: { 204: { description: "The change is durable" }, ...PROBLEMS },
 });
 
-/** Makes the routes. */
+/** Creates the queue routes. */
 export function queueRoutes(): App {
   const app = newApp();
   app.openapi(listQueues, async (context) => {
     const { queues } = context.var.access.broker();
     const all = (await queues.list()).map(({ name: queue, topic }) => ({ queue, topic }));
     const query = context.req.valid("query");
-    // A space comes before all that a topic's name can have, so the order stays.
+    // A space sorts before every character of a topic name, so the key preserves the order.
     const { items, place } = pageOf(all, ({ queue, topic }) => `${topic} ${queue}`, query);
     return context.json({ ...place, queues: (await queues.reports(items)).map(queueOf) }, 200);
   });
@@ -329,7 +336,7 @@ export function queueRoutes(): App {
     const broker = context.var.access.broker();
     const given = Object.entries(context.req.valid("json").settings);
     const changes = parseSettings(GROUP_SETTINGS, given);
-    // A request that is refused changes nothing.
+    // Check the ACLs first, so that a denied request changes nothing.
     context.var.access.must("read", "group", name.queue);
     context.var.access.must("read", "topic", name.topic);
     await broker.firstOffset(name.topic);
@@ -359,7 +366,7 @@ export function queueRoutes(): App {
     const { action, offset, ...place } = context.req.valid("param");
     const { queues } = context.var.access.broker();
     if (await queues.decide(place, offset, action)) return context.body(null, 204);
-    const text = `message ${offset} is finished, dead, or not among the jobs that are shown`;
+    const text = `message ${offset} is acknowledged, dead-lettered, or not among the listed jobs`;
     throw new HttpError(409, "leaseLost", text);
   });
   addWorkerRoutes(app);
@@ -368,9 +375,9 @@ export function queueRoutes(): App {
 
 function addWorkerRoutes(app: App): void {
   app.openapi(take, async (context) => {
-    // The other calls of a worker have a body. Here it would be ignored, and the worker would never wait.
+    // Reject a body, which the other worker routes have. Ignoring it would silently drop `waitMs`.
     if (Number(context.req.header("content-length")) > "{}".length) {
-      const detail = "take has no body: write its parameters as in take?count=10&waitMs=5000";
+      const detail = "take accepts no body: use query parameters, as in take?count=10&waitMs=5000";
       throw new HttpError(400, "invalidRequest", detail);
     }
     const { session } = context.env;
@@ -389,7 +396,7 @@ function addWorkerRoutes(app: App): void {
       leaseMs,
       waitMs,
       worker: worker ?? client.connection.remote,
-      // Workers that wait reserve nothing: there may be thousands.
+      // Reserve nothing during the wait, because thousands of workers may be waiting.
       bytesMax: () => pageBytes(client.budgets.responses),
       signals: [closed, session.finishing],
     });
@@ -486,7 +493,7 @@ async function acknowledge(
         const lost = done.includes(false) && new HttpError(409, "leaseLost", LEASE_LOST);
         if (lost) some.forEach(({ index }, at) => done[at] || fail(index, lost));
       } catch (error) {
-        // Nothing of the request can succeed then.
+        // These errors apply to the entire request.
         if (["forbidden", "unknownQueue"].includes(problemOf(error).code)) throw error;
         for (const { index } of some) fail(index, error);
       }
@@ -519,7 +526,7 @@ function queueOf(report: QueueReport): Queue {
 }
 
 async function detailsOf({ queues }: Broker, name: QueueName): Promise<QueueDetails> {
-  await queues.list(name); // this node may not know it yet
+  await queues.list(name); // this node's metadata may not have the queue yet
   const [report] = await queues.reports([name]);
   if (report === undefined) throw unknownQueue(name);
   return {

@@ -9,12 +9,12 @@ import { REPLICATION_FACTOR_MAX, UnknownTopicError } from "../../common/mod.ts";
 import { type App, contentOf, jsonOf, newApp, PROBLEMS } from "./routes.ts";
 import { count, only, TopicPath } from "./schemas.ts";
 
-/** A topic's replication factor, and the progress of its last change. */
+/** A topic's replication factor and the progress of its latest reassignment. */
 export const Replication = z.object({
   replicationFactor: count,
-  assignedPartitions: count.describe("Partitions whose nodes a Kafka client has chosen"),
-  partitionsInProgress: count.describe("Partitions that have not reached the target; 0: done"),
-  segmentsToCopy: count.describe("Their sealed segments that have too few replicas"),
+  assignedPartitions: count.describe("Partitions with an explicit replica assignment"),
+  partitionsInProgress: count.describe("Partitions that are still being reassigned"),
+  segmentsToCopy: count.describe("Under-replicated sealed segments of those partitions"),
 }).openapi("Replication");
 export type Replication = z.infer<typeof Replication>;
 
@@ -27,9 +27,9 @@ const ROUTE = { tags: ["Topics"], path: "/v1/topics/{topic}/replication" };
 const getReplication = createRoute({
   ...ROUTE,
   method: "get",
-  summary: "Show the replication factor",
+  summary: "Get the replication factor",
   request: { params: TopicPath },
-  responses: { 200: jsonOf(Replication, "The replication"), ...PROBLEMS },
+  responses: { 200: jsonOf(Replication, "The replication factor and progress"), ...PROBLEMS },
 });
 
 const setReplication = createRoute({
@@ -38,12 +38,12 @@ const setReplication = createRoute({
   summary: "Change the replication factor",
   request: { params: TopicPath, body: { required: true, ...contentOf(ReplicationChange) } },
   responses: {
-    204: { description: "Segments follow in the background, on nodes that the cluster chooses" },
+    204: { description: "Replicas are placed automatically and copied in the background" },
     ...PROBLEMS,
   },
 });
 
-/** Makes the routes. */
+/** Creates the replication routes. */
 export function replicationRoutes(): App {
   const app = newApp();
   app.openapi(getReplication, async (context) => {

@@ -1,6 +1,6 @@
 /**
- * The body of a request. What is in memory of it counts for the session, so that the listener can end the largest ones. A
- * long one waits for room, as in the other protocols (long_request.ts).
+ * Reads request bodies. Buffered bytes are charged to the session, so that the listener can close the largest sessions.
+ * A large body waits for a memory reservation, as in the other protocols (long_request.ts).
  *
  * @module
  */
@@ -10,21 +10,21 @@ import { LONG_REQUEST_BYTES_MIN, LongRequest } from "../mod.ts";
 import type { HttpSession } from "./http_session.ts";
 import { HttpError } from "./problems.ts";
 
-/** The type of JSON. */
+/** Media type of JSON. */
 export const JSON_TYPE = "application/json";
-/** The type of bodies that are used line by line. They may be endless. */
+/** Media type of a line stream, which has no size limit. */
 export const LINES_TYPE = "application/x-ndjson";
 
 const LINE_FEED = 0x0a;
 
 const ABORTED = Object.freeze(
-  new HttpError(400, "invalidRequest", "the connection has ended before the body"),
+  new HttpError(400, "invalidRequest", "the connection closed before the body was complete"),
 );
 
-/** Reads the body of one request as a stream, and owns its reservation. */
+/** Streams the body of one request and owns its memory reservation. */
 export class RequestBody {
   readonly stream: ReadableStream<Uint8Array>;
-  /** Why it can't be read to its end. */
+  /** The error that prevents reading the complete body, or `null`. */
   problem: unknown = null;
   readonly #room: LongRequest;
   #controller!: ReadableStreamDefaultController<Uint8Array>;
@@ -36,7 +36,7 @@ export class RequestBody {
     this.#room = new LongRequest(budgets, session.client);
     const { "content-length": length, "content-type": type } = incoming.headers;
     const isEndless = mediaTypeOf(type) === LINES_TYPE;
-    /** Length of the unfinished line of an endless body. A long line counts as a long request. */
+    /** Size of a line stream's incomplete line. A large line needs a reservation, like a large request. */
     let lineBytes = 0;
     const expectedBytes = () => {
       if (isEndless) return lineBytes < LONG_REQUEST_BYTES_MIN ? 0 : bytesMax;
@@ -59,7 +59,7 @@ export class RequestBody {
             this.problem = new HttpError(
               413,
               "tooLarge",
-              `the body has more than ${bytesMax} bytes`,
+              `the body exceeds ${bytesMax} bytes`,
             );
             controller.error(this.problem);
           }),
@@ -76,7 +76,7 @@ export class RequestBody {
         incoming.once("error", guard.wrap((error) => this.problem ?? controller.error(error)));
       },
       pull: async () => {
-        // A stream of lines may last for days, and holds nothing for each partition.
+        // Release the state reservation. A line stream can last for days and has no per-partition state.
         if (isEndless) session.admission.releaseState();
         const room = this.#isReleased
           ? undefined
@@ -94,23 +94,23 @@ export class RequestBody {
     } catch (error) {
       throw this.problem = error;
     }
-    // The client has left while it waited.
+    // The client may have disconnected during the wait.
     if (this.#isReleased) this.release();
   }
 
-  /** The rest of the body never comes. A handler that waits for it gets an error. */
+  /** Fails an incomplete body, so that a handler that is waiting for it gets an error. */
   abort(): void {
     if (!this.#isComplete) this.#controller.error(this.problem ??= ABORTED);
   }
 
-  /** Returns the reservation. Call it when the handler has ended, and the response is sent or dropped. */
+  /** Releases the reservation. Call it after the handler has returned and the response is sent or dropped. */
   release(): void {
     this.#isReleased = true;
     this.#room.arrived()?.();
   }
 }
 
-/** The media type in a `Content-Type`, without its parameters. "": there is none. */
+/** Returns the media type of a `Content-Type` without its parameters, or "" if there is none. */
 export function mediaTypeOf(contentType: string | undefined): string {
   return (contentType ?? "").replace(/;.*/s, "").trim().toLowerCase();
 }

@@ -1,25 +1,25 @@
 /**
- * Keeps web pages of others away. A browser sends their requests from inside the network, where a node may be open to
- * everyone who reaches it.
+ * Protects against requests from foreign web pages. A browser sends them from inside the network, where a node may not
+ * require authentication.
  *
- * - A page may send a form to any address, and only learns nothing of the answer. The browser says whose page it is: in
- *   `Origin`, and in `Sec-Fetch-Site`. Before it sends more than a form for another site's page, it asks whether it may
- *   ("preflight"), and this node never allows that.
- * - A page of `evil.example` may have the name `evil.example` resolve to this node, and then counts as the node's own page
- *   (DNS rebinding). Such requests have a public name as their host. The page has no login, and it can't have the name's
- *   certificate, so this is about open nodes and plain HTTP.
+ * - Cross-site request forgery: a page can submit a form to any address, although it cannot read the response. The
+ *   browser identifies the page in `Origin` and `Sec-Fetch-Site`. Any other cross-origin request needs a CORS preflight,
+ *   which this node never approves.
+ * - DNS rebinding: a page on `evil.example` can make that name resolve to this node, and is then same-origin. Such
+ *   requests have a public name in `Host`. The page has no credentials and the node has no certificate for the name,
+ *   so this affects only open nodes over plain HTTP.
  *
- * Behind a proxy, `Host` may be the node's address and not the one that the browser knows. And browsers send
- * `Sec-Fetch-Site` only over HTTPS, and to `localhost`. Then the page must be the one where somebody has logged in.
+ * Behind a proxy, `Host` may be the node's address instead of the browser's. Browsers also send `Sec-Fetch-Site` only
+ * over HTTPS or to `localhost`. If neither header helps, the origin must match the origin of the login page.
  *
  * @module
  */
 
 import { HttpError } from "./problems.ts";
 
-/** Methods that change nothing. */
+/** Read-only methods. */
 const SAFE_METHODS: readonly string[] = ["GET", "HEAD", "OPTIONS"];
-/** What a form can send. */
+/** Content types that an HTML form can send. */
 const FORM_TYPES: readonly string[] = [
   "",
   "application/x-www-form-urlencoded",
@@ -28,45 +28,45 @@ const FORM_TYPES: readonly string[] = [
 ];
 const IP_ADDRESS = /^(\d+\.\d+\.\d+\.\d+|\[[\da-f:.]+\])$/;
 const LOCAL_NAME = /^(.+\.)?localhost$/;
-/** Names without a dot, and those below domains that nobody can buy. */
+/** Single-label names, and names under domains that cannot be registered. */
 const PRIVATE_NAME = /^[^.]+$|\.(localhost|internal|local|svc|test)$/;
 
-/** By which names a node can be reached. */
+/** The host names under which a node is reachable. */
 export interface NodeNames {
-  /** Names by which clients are told to reach this node. */
+  /** The node's advertised host names. */
   readonly ownNames: readonly string[];
-  /** Whether only this machine reaches it. ⛔ Then somebody in the same Wi-Fi could make other private names lead to it. */
+  /** Whether the node listens only locally. ⛔ If so, distrust other private names, which the local network can spoof. */
   readonly isLocal: boolean;
 }
 
-/** Whether a page that has this name in its address can't have borrowed it. */
+/** Whether the host name is safe from DNS rebinding. */
 export function isNodeName(name: string, { isLocal, ownNames }: NodeNames): boolean {
   return IP_ADDRESS.test(name) || (isLocal ? LOCAL_NAME : PRIVATE_NAME).test(name) ||
     ownNames.includes(name);
 }
 
-/** What the guard must know. */
+/** Inputs of the origin check. */
 export interface GuardOptions extends NodeNames {
-  /** Whether the request would be served without a login. */
+  /** Whether the request would be served without authentication. */
   readonly isOpen: boolean;
-  /** The origin of the page where this browser has logged in, or does it now. `null`: it hasn't. */
+  /** The origin of the page that this browser logged in from, or is logging in from. `null` if there is none. */
   readonly loginOrigin: string | null;
 }
 
-/** Returns why a request is refused, or `null`. */
+/** Returns the error to reject the request with, or `null`. */
 export function rejectionOf(
   request: Pick<Request, "headers" | "method" | "url">,
   { isOpen, loginOrigin, ...names }: GuardOptions,
 ): HttpError | null {
   const { host, hostname } = new URL(request.url);
   const isKnown = (name: string) => isNodeName(name, names);
-  // A page that only borrows the node's address has no login for it.
+  // Check the host only for anonymous access, because a DNS rebinding page has no credentials.
   if (isOpen && !isKnown(hostname)) {
     return new HttpError(
       421,
       "unknownHost",
-      `this node doesn't know that it is called ${hostname}: start it with ` +
-        `--client-advertise-host ${hostname}, or use its IP address. A proxy can send that as Host`,
+      `unknown host ${hostname}: start the node with --client-advertise-host ${hostname}, ` +
+        `or use the node's IP address. A proxy can send the IP address as Host`,
     );
   }
   if (SAFE_METHODS.includes(request.method)) return null;
@@ -74,20 +74,20 @@ export function rejectionOf(
   const page = URL.parse(origin ?? request.url);
   const site = request.headers.get("sec-fetch-site");
   if (page?.host === host && (site === null || site === "none")) return null;
-  // ⛔ If the proxy has put another address into `Host`, only `Origin` says that a page has borrowed the proxy's.
+  // ⛔ If a proxy has rewritten `Host`, only `Origin` reveals DNS rebinding against the proxy.
   const isReal = !isOpen || page?.protocol === "https:" ||
     (page !== null && isKnown(page.hostname));
   if (site === "same-origin" && isReal) return null;
   const isFromLogin = !isOpen && origin !== null && origin === loginOrigin;
   if (site === null && isFromLogin && !canBeForm(request)) return null;
-  const detail = `a page of ${origin ?? "another site"} can't do this`;
+  const detail = `cross-origin request from ${origin ?? "another site"} is not allowed`;
   const hint =
-    "if a proxy is in front of this node, it must use HTTPS or pass the browser's Host on " +
+    "a proxy in front of this node must use HTTPS or forward the browser's Host " +
     "(nginx: proxy_set_header Host $http_host), or create a user first (walrus cli users add)";
   return new HttpError(403, "foreignOrigin", isOpen ? `${detail}: ${hint}` : detail);
 }
 
-/** Whether a page of another site could have sent this without a question. */
+/** Whether a cross-origin page could have sent this request without a preflight. */
 function canBeForm({ headers, method }: Pick<Request, "headers" | "method">): boolean {
   const [type] = (headers.get("content-type") ?? "").split(";") as [string];
   return method === "POST" && FORM_TYPES.includes(type.trim().toLowerCase());

@@ -1,5 +1,5 @@
 /**
- * What all routes share: their context, how they describe responses, and what happens to an invalid request.
+ * Helpers for all routes: the context type, response descriptions, and validation errors.
  *
  * @module
  */
@@ -10,17 +10,17 @@ import type { HttpSession } from "./http_session.ts";
 import type { LongValueSink } from "./message_json.ts";
 import { HttpError, Problem, problemResponse } from "./problems.ts";
 
-/** What a handler finds in its context. */
+/** The context of a handler. */
 export interface AppEnv {
   Bindings: { session: HttpSession; longValues: LongValueSink };
-  /** Who asks. */
+  /** The authenticated client. */
   Variables: { access: Access };
 }
 
-/** The application, or a part of it. */
+/** The application or a sub-application. */
 export type App = OpenAPIHono<AppEnv>;
 
-/** Makes an application without routes. */
+/** Creates an application without routes. */
 export function newApp(): App {
   return new OpenAPIHono<AppEnv>({
     defaultHook: (result) => {
@@ -34,14 +34,14 @@ export function newApp(): App {
 function issueText(issue: z.core.$ZodIssue): string {
   const { message, path } = issue;
   const text = message.endsWith(" received undefined")
-    ? "it is missing"
+    ? "required"
     : issue.code === "invalid_union"
     ? unionText(issue.errors) || message
     : message;
   return path.length === 0 ? text : `${path.join(".")}: ${text}`;
 }
 
-/** What is wrong with a value that can have several forms: only of those that it is nearest to. */
+/** Describes a failed union, using only the alternatives with the fewest errors. */
 function unionText(forms: readonly (readonly z.core.$ZodIssue[])[]): string {
   const isOtherType = ([issue]: readonly z.core.$ZodIssue[]) =>
     issue?.code === "invalid_type" && issue.path.length === 0;
@@ -54,7 +54,7 @@ function unionText(forms: readonly (readonly z.core.$ZodIssue[])[]): string {
   return [...new Set(texts)].join(", or ");
 }
 
-/** The query's parameters of each request that the API describes, by its method and path. */
+/** Returns the query parameters of each documented route, by method and path. */
 export function parametersOf(app: App): ReadonlyMap<string, readonly string[]> {
   const parameters = new Map<string, readonly string[]>();
   for (const definition of app.openAPIRegistry.definitions) {
@@ -66,14 +66,14 @@ export function parametersOf(app: App): ReadonlyMap<string, readonly string[]> {
   return parameters;
 }
 
-/** A body in JSON. */
+/** Describes a JSON body. */
 export function contentOf<Schema>(
   schema: Schema,
 ): { content: { "application/json": { schema: Schema } } } {
   return { content: { "application/json": { schema } } };
 }
 
-/** A response in JSON. */
+/** Describes a JSON response. */
 export function jsonOf<Schema>(
   schema: Schema,
   description: string,
@@ -81,10 +81,10 @@ export function jsonOf<Schema>(
   return { description, ...contentOf(schema) };
 }
 
-/** Any route may end with a problem. */
+/** The error response of every route. */
 export const PROBLEMS = {
   default: {
-    description: "Why it failed",
+    description: "Problem details",
     content: { "application/problem+json": { schema: Problem } },
   },
 } as const;

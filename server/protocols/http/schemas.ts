@@ -1,8 +1,8 @@
 /**
- * What the schemas of several routes share. Each route's own schemas stand with it. One definition checks requests, makes
- * `/openapi.json`, and gives the console its types (`api.ts`).
+ * Schemas that several routes share. Other schemas are in their route's file. Each schema validates requests, generates
+ * `/openapi.json`, and provides the console's types (`api.ts`).
  *
- * Times are texts as in `2026-12-20T22:50:23.123Z`. Lists come in pages: `next` is the `after` of the next page.
+ * Times are strings such as `2026-12-20T22:50:23.123Z`. Lists are paginated: pass `next` as `after` for the next page.
  *
  * @module
  */
@@ -11,30 +11,30 @@ import { z } from "@hono/zod-openapi";
 
 const PAGE_MAX = 1000;
 const PAGE_DEFAULT = 100;
-/** The largest number of a partition. */
+/** The highest partition index. */
 export const PARTITION_MAX = 99_999;
-/** Shorter lists are checked as a whole. */
+/** Minimum length of a list whose validation stops at the first invalid item. */
 const LONG_LIST = 100;
 
 export const count: z.ZodInt = z.int().min(0);
 export const time: z.ZodISODateTime = z.iso.datetime();
 
-/** Where a message was stored. */
+/** The partition and offset of a stored message. */
 export const MessagePosition = z.object({ partition: count, offset: count }).openapi(
   "MessagePosition",
 );
 export type MessagePosition = z.infer<typeof MessagePosition>;
 
-/** Where the lines of a stream were stored. Messages of others may be between them. */
+/** The offset range of a stream's lines. Messages from other producers may be interleaved. */
 export const LinesPosition = z.object({
   count,
-  partition: count.nullable().describe("null, like the offsets: there was no line"),
+  partition: count.nullable().describe("null, as are the offsets, if the stream had no lines"),
   firstOffset: count.nullable(),
   lastOffset: count.nullable(),
 }).openapi("LinesPosition");
 export type LinesPosition = z.infer<typeof LinesPosition>;
 
-/** Adjacent messages that can't be shown. */
+/** A range of unreadable messages. */
 export const UnreadableRange = z.object({
   partition: count,
   firstOffset: count,
@@ -42,38 +42,38 @@ export const UnreadableRange = z.object({
 }).openapi("UnreadableRange");
 export type UnreadableRange = z.infer<typeof UnreadableRange>;
 
-/** A number in a path or query. `Number()` alone would take an empty text for 0. */
+/** An integer in a path or query. `Number()` alone would convert an empty string to 0. */
 export function integer(min: number, max: number): z.ZodPreprocess<z.ZodInt> {
   return z.preprocess(
     (text) => typeof text === "string" && /^-?\d+$/.test(text) ? Number(text) : text,
-    z.int(`write a whole number from ${min} to ${max}`).min(min).max(max),
+    z.int(`expected an integer from ${min} to ${max}`).min(min).max(max),
   ).openapi({ type: "integer", minimum: min, maximum: max });
 }
 
-/** An object without further fields. If there is one, the error names those that it can have. */
+/** A strict object. The error for an unknown field lists the valid ones. */
 export function only<Shape extends z.ZodRawShape>(
   shape: Shape,
 ): z.ZodObject<Shape, z.core.$strict> {
   return z.strictObject(shape, {
     error: (issue) =>
       issue.code === "unrecognized_keys"
-        ? `${issue.keys.join(", ")} is unknown here: use ${Object.keys(shape).join(", ")}`
+        ? `unknown field ${issue.keys.join(", ")}: use ${Object.keys(shape).join(", ")}`
         : undefined,
   });
 }
 
-/** The same for what is to be changed: at least one field. */
+/** A strict object for a partial update, which requires at least one field. */
 export function changeOf<Shape extends z.ZodRawShape>(
   shape: Shape,
 ): z.ZodObject<Shape, z.core.$strict> {
   return only(shape)
-    .refine((change) => Object.keys(change).length > 0, "nothing is to be changed")
+    .refine((change) => Object.keys(change).length > 0, "expected at least one field to change")
     .openapi({ minProperties: 1 });
 }
 
 /**
- * A list that is only checked up to its first wrong item, if it is long. ⛔ An error takes a hundred times as long as a right
- * item.
+ * A list that, if long, is validated only up to its first invalid item. ⛔ An invalid item costs 100 times as much as a
+ * valid one.
  */
 export function listOf<Item extends z.ZodType>(item: Item): z.ZodPreprocess<z.ZodArray<Item>> {
   const upToWrong = (list: unknown) => {
@@ -86,30 +86,30 @@ export function listOf<Item extends z.ZodType>(item: Item): z.ZodPreprocess<z.Zo
 
 export const TopicName: z.ZodString = z.string().regex(
   /^[A-Za-z0-9._-]{1,255}$/,
-  "a topic's name has 1 to 255 letters, digits, dots, dashes and underscores",
+  "a topic name must have 1 to 255 letters, digits, dots, dashes or underscores",
 ).openapi({ example: "logs" });
-/** The topic in a path. */
+/** The topic's path parameter. */
 export const TopicPath = z.object({ topic: TopicName });
 
-/** The name that the broker takes for a request's topic and optional partition: `logs`, or `logs/3`. */
+/** Returns the broker's name for a topic and optional partition: `logs` or `logs/3`. */
 export function partitionIn(topic: string, partition: number | undefined): string {
   return partition === undefined ? topic : `${topic}/${partition}`;
 }
 
-/** How to ask for a page of a list. */
+/** Pagination parameters. */
 export const PageQuery = z.object({
   limit: integer(1, PAGE_MAX).default(PAGE_DEFAULT),
-  after: z.string().max(1000).optional().describe("`next` of the page before"),
-  search: z.string().max(1000).optional().describe("A part of the name"),
+  after: z.string().max(1000).optional().describe("`next` from the previous page"),
+  search: z.string().max(1000).optional().describe("A substring of the name"),
 });
 
-/** What a page has besides its items. */
+/** Pagination fields of a response. */
 export const page = {
-  total: count.describe("Number of all that fit the search"),
-  next: z.string().nullable().describe("`after` of the next page; null: no more"),
+  total: count.describe("Total number of items that match the search"),
+  next: z.string().nullable().describe("`after` for the next page; null on the last page"),
 };
 
-/** Returns the items of a sorted list whose names fit the search and come after the page before. */
+/** Returns one page of the items in a sorted list whose names match the search. */
 export function pageOf<Item>(
   sorted: readonly Item[],
   nameOf: (item: Item) => string,

@@ -1,5 +1,5 @@
 /**
- * Routes with which a browser logs in and out, and learns who it is.
+ * Routes for browser sessions: log in, log out, and get the current user.
  *
  * @module
  */
@@ -14,20 +14,20 @@ import { type App, contentOf, jsonOf, newApp, PROBLEMS } from "./routes.ts";
 import { AclBinding, aclJson } from "./users.ts";
 import { only } from "./schemas.ts";
 
-/** The longest body of these routes, bytes. ⛔ Strangers may send it: long ones would take memory and time from all. */
+/** Maximum body size of these routes, in bytes. ⛔ Keep it small, because unauthenticated clients can reach them. */
 const BODY_BYTES_MAX = 16 * 1024;
 
-/** Name and password of a user. An empty name goes with the cluster's password. */
+/** A username and password. For the cluster password, the name is empty. */
 const Login = only({
   name: z.string().max(1000),
   password: z.string().max(1000),
 }).openapi("Login");
 
-/** Who the client is. */
+/** The client's principal and ACLs. */
 export const Session = z.object({
-  user: z.string().nullable().describe("null: nobody has logged in"),
-  mustLogIn: z.boolean().describe("Whether nothing else is served before a login"),
-  rights: z.array(AclBinding).describe("`alter` on the cluster includes everything else"),
+  user: z.string().nullable().describe("null if the client is not logged in"),
+  mustLogIn: z.boolean().describe("Whether the client must log in before other requests"),
+  rights: z.array(AclBinding).describe("`alter` on the cluster implies all other ACLs"),
 }).openapi("Session");
 export type Session = z.infer<typeof Session>;
 
@@ -38,18 +38,18 @@ const getSession = createRoute({
   tags,
   method: "get",
   path,
-  summary: "Who am I?",
-  responses: { 200: jsonOf(Session, "Who sends this request"), ...PROBLEMS },
+  summary: "Get the current user",
+  responses: { 200: jsonOf(Session, "The current user and its ACLs"), ...PROBLEMS },
 });
 
 const logIn = createRoute({
   tags,
   method: "post",
   path,
-  summary: "Log in with a cookie",
-  description: "For browsers. Programs send `Authorization: Basic` with each request.",
+  summary: "Log in and set a session cookie",
+  description: "For browsers. Other clients send `Authorization: Basic` with each request.",
   request: { body: { required: true, ...contentOf(Login) } },
-  responses: { 200: jsonOf(Session, "Who has logged in"), ...PROBLEMS },
+  responses: { 200: jsonOf(Session, "The logged-in user and its ACLs"), ...PROBLEMS },
 });
 
 const logOut = createRoute({
@@ -57,20 +57,20 @@ const logOut = createRoute({
   method: "delete",
   path,
   summary: "Log out",
-  responses: { 204: { description: "The browser deletes the cookie" }, ...PROBLEMS },
+  responses: { 204: { description: "The session cookie is cleared" }, ...PROBLEMS },
 });
 
-/** Makes the routes. */
+/** Creates the session routes. */
 export function sessionRoutes(parts: HttpParts): App {
   const app = newApp();
   const onError = () => {
-    throw new HttpError(413, "tooLarge", `the body has more than ${BODY_BYTES_MAX} bytes`);
+    throw new HttpError(413, "tooLarge", `the body exceeds ${BODY_BYTES_MAX} bytes`);
   };
   app.use(path, bodyLimit({ maxSize: BODY_BYTES_MAX, onError }));
   app.openapi(getSession, (context) => context.json(sessionOf(context.var.access), 200));
   app.openapi(logIn, async (context) => {
     const { session } = context.env;
-    // Behind a proxy that does TLS, only the browser knows of it.
+    // Behind a TLS-terminating proxy, only `Origin` shows that the browser uses HTTPS.
     const isSecure = parts.isEncrypted || /^https:/.test(context.req.header("origin") ?? "");
     const login = { session, isSecure, ...context.req.valid("json") };
     const { access, cookie } = await logInBrowser(context.req.raw, login);

@@ -1,5 +1,5 @@
 /**
- * The JSON of settings, for topics and queues.
+ * The JSON representation of topic and queue settings.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import type { DescribedSetting } from "../../common/mod.ts";
 
 /** A setting with its value. */
 export const Setting = z.object({
-  name: z.string().describe("As in Kafka"),
+  name: z.string().describe("The Kafka configuration name"),
   value: z.string(),
   default: z.string(),
   unit: z.string().nullable(),
@@ -22,9 +22,9 @@ export type Setting = z.infer<typeof Setting>;
 export const SettingChanges = z.record(
   z.string(),
   z.union([z.string(), z.number(), z.boolean()]).nullable(),
-).describe("Values by the names of their settings. null resets one to its default");
+).describe("Values by setting name. null resets a setting to its default");
 
-/** Converts settings for a response. Those without an effect are left out. */
+/** Converts settings for a response, omitting those that are ignored. */
 export function settingsJson(settings: readonly DescribedSetting[]): Setting[] {
   return settings.filter(({ setting }) => !setting.isIgnored).map(({ setting, synonyms }) => ({
     name: setting.name,

@@ -1,9 +1,9 @@
 /**
- * Makes the deletion of a key reach each partition that has the key (spec/DECISIONS.md, 82).
+ * Copies a tombstone to every partition that contains its key (docs/internals/compaction.md).
  *
- * A key can be in several partitions: the topic has got more of them, or clients use different partitioners. Compaction works
- * within one partition. So a tombstone in only one of them hides the other values until compaction removes it, and then the
- * key is back.
+ * A key can be in several partitions if partitions were added or clients use different partitioners. Compaction works
+ * per partition. A single tombstone would shadow the other values only until compaction removes it, and then the key
+ * would reappear.
  *
  * @module
  */
@@ -14,14 +14,14 @@ import type { Message } from "../../records/mod.ts";
 import { parsePartitionName, partitionName } from "../../metadata/mod.ts";
 import { TOMBSTONE_COPY_HEADER } from "../../features/compaction/key_lookup/mod.ts";
 
-/** What a copy takes in a batch besides its key, at most, bytes. */
+/** Maximum record overhead of a copy, excluding its key, in bytes. */
 const COPY_OVERHEAD_BYTES = 64;
 const ENCODER = new TextEncoder();
 
-/** A message of a request, and the name of the partition that it goes to. */
+/** A message of a request, with its target partition. */
 export interface RoutedMessage extends Pick<Message, "key" | "value"> {
   readonly partition: string;
-  /** Whether the client has named the partition. Then a tombstone is for that partition only. */
+  /** Whether the client specified the partition. If so, a tombstone applies only to that partition. */
   readonly isPinned: boolean;
 }
 
@@ -31,10 +31,10 @@ export interface TombstoneCopy extends Pick<Message, "headers" | "key" | "value"
 }
 
 /**
- * Returns the copies that the tombstones of a request need. Call it before anything is appended.
+ * Returns the tombstone copies that a request needs. Call it before appending anything.
  *
- * @throws {UnavailableError} if a partition of the topic can't be read now.
- * @throws {TooLargeError} if the copies have more than `maxFrameBytes`.
+ * @throws {UnavailableError} if a partition of the topic is unavailable.
+ * @throws {TooLargeError} if the copies exceed `maxFrameBytes`.
  */
 export async function tombstoneCopies(
   { broker, maxFrameBytes }: { broker: Broker; maxFrameBytes: number },
@@ -45,7 +45,7 @@ export async function tombstoneCopies(
   let bytes = 0;
   const byTopic = Map.groupBy(messages, ({ partition }) => parsePartitionName(partition).topic);
   for (const [topic, ofTopic] of byTopic) {
-    // All messages of each key that the request leaves deleted.
+    // Group the messages by key, and keep the keys whose last message is a tombstone.
     const deleted = [...Map.groupBy(ofTopic, ({ key }) => key?.toBase64()).values()]
       .filter((ofKey) => isDeletion(ofKey.at(-1)!));
     if (deleted.length === 0) continue;
@@ -75,7 +75,7 @@ function indexOf({ partition }: RoutedMessage): number {
 
 function tooManyCopies(topic: string, bytesMax: number): Error {
   return new TooLargeError(
-    `the tombstones for all partitions of ${topic} have more than ${bytesMax} bytes: ` +
-      "delete fewer keys in one request",
+    `the tombstones for all partitions of ${topic} exceed ${bytesMax} bytes: ` +
+      "delete fewer keys per request",
   );
 }

@@ -23,7 +23,7 @@ import {
 } from "./schemas.ts";
 import { Setting, SettingChanges, settingsJson } from "./settings.ts";
 
-/** What is kept at least; null: no such limit. */
+/** A topic's retention limits. null means unlimited. */
 export const Retention = z.object({
   ms: count.nullable(),
   bytes: count.nullable(),
@@ -31,34 +31,34 @@ export const Retention = z.object({
 }).openapi("Retention");
 export type Retention = z.infer<typeof Retention>;
 
-/** A topic in a list. */
+/** A topic's summary, as listed. */
 export const Topic = z.object({
   name: z.string(),
-  id: z.string().describe("A later topic of the same name has another id"),
+  id: z.string().describe("The topic id. It changes if the topic is deleted and recreated"),
   partitionCount: count,
   leaders: z.array(count).describe("The nodes that lead its partitions"),
   replicationFactor: count,
-  fsync: z.string().nullable().describe("When replicas sync messages; null: as the nodes do"),
-  messages: count.nullable().describe("Messages that can be read; null: a leader doesn't answer"),
+  fsync: z.string().nullable().describe("The fsync policy; null for the node default"),
+  messages: count.nullable().describe("Retained messages; null if a leader is unavailable"),
   appended: count.nullable().describe(
-    "Messages ever appended, so that two looks give the rate; null as for `messages`",
+    "Total number of messages ever appended; null if a leader is unavailable",
   ),
   unread: count.nullable().describe(
-    "Messages that no consumer of the shared cursor has taken yet; null as for `messages`",
+    "Lag of the shared cursor, in messages; null if a leader is unavailable",
   ),
   segments: count,
   bytes: count.describe(
-    "Bytes of the messages, one replica of each. Those of open segments are missing if this node " +
-      "doesn't hold them",
+    "Size of the messages, excluding replication. Open segments count only if this node " +
+      "has a replica",
   ),
   retention: Retention,
   isCompacted: z.boolean().describe(
-    "It keeps the newest message of each key. Gaps count as messages",
+    "Whether the topic is compacted. Offset gaps count as messages",
   ),
   underReplicatedSegments: count,
   lossySegments: count.describe("Segments that may have lost acknowledged messages"),
   isRecovering: z.boolean().describe(
-    "A partition takes no messages until its leader is back or replaced",
+    "Whether a partition rejects writes until its leader returns or fails over",
   ),
 }).openapi("Topic");
 export type Topic = z.infer<typeof Topic>;
@@ -71,10 +71,10 @@ export const Partition = z.object({
   liveReplicas: z.array(count),
   firstOffset: count,
   nextOffset: count.nullable().describe(
-    "Offset of the next message to be appended; null: the leader doesn't answer",
+    "The next offset to be assigned; null if the leader is unavailable",
   ),
   sharedCursor: count.nullable().describe(
-    "Offset of the next message that `GET` of the text protocol returns; null as for `nextOffset`",
+    "The next offset that the text protocol's `GET` returns; null if the leader is unavailable",
   ),
   segments: count,
   bytes: count,
@@ -83,7 +83,7 @@ export const Partition = z.object({
 }).openapi("Partition");
 export type Partition = z.infer<typeof Partition>;
 
-/** Everything about one topic. */
+/** A topic with its partitions and settings. */
 export const TopicDetails = Topic.extend({
   partitions: z.array(Partition),
   settings: z.array(Setting),
@@ -106,21 +106,23 @@ export const NewTopic = only({
   settings: SettingChanges.optional(),
 }).openapi("NewTopic");
 
-/** What to change of a topic. */
+/** A partial update of a topic. */
 const TopicChange = changeOf({
   partitions: z.int().min(1).max(PARTITION_MAX).optional()
-    .describe("How many there are then. They can't become fewer"),
+    .describe("The new partition count. It cannot be decreased"),
   settings: SettingChanges.optional(),
 }).openapi("TopicChange");
 
-/** Which topic of a name to delete. */
+/** Query parameters of a topic deletion. */
 const TopicIdQuery = z.object({
   id: z.string().max(36).optional().describe("Delete only the topic with this id"),
 });
 
-/** Which messages to delete. */
+/** Query parameters of a message deletion. */
 const DeletionQuery = z.object({
-  partition: integer(0, PARTITION_MAX).optional().describe("Needed if the topic has several"),
+  partition: integer(0, PARTITION_MAX).optional().describe(
+    "Required if the topic has more than one partition",
+  ),
   before: integer(0, Number.MAX_SAFE_INTEGER).describe("Offset of the first message to keep"),
 });
 
@@ -153,7 +155,7 @@ const createTopic = createRoute({
   responses: {
     201: jsonOf(
       z.union([TopicDetails, CreatedTopic]),
-      "The topic; only its name, if the caller may not describe it",
+      "The topic, or only its name if the caller is not authorized to describe it",
     ),
     ...PROBLEMS,
   },
@@ -163,7 +165,7 @@ const changeTopic = createRoute({
   tags,
   method: "patch",
   path: "/v1/topics/{topic}",
-  summary: "Change a topic",
+  summary: "Update a topic",
   request: { params: TopicPath, body: { required: true, ...contentOf(TopicChange) } },
   responses: { 200: jsonOf(TopicDetails, "The topic"), ...PROBLEMS },
 });
@@ -174,19 +176,19 @@ const deleteTopic = createRoute({
   path: "/v1/topics/{topic}",
   summary: "Delete a topic",
   request: { params: TopicPath, query: TopicIdQuery },
-  responses: { 204: { description: "It is gone, with all messages" }, ...PROBLEMS },
+  responses: { 204: { description: "The topic and its messages were deleted" }, ...PROBLEMS },
 });
 
 const deleteMessages = createRoute({
   tags,
   method: "delete",
   path: "/v1/topics/{topic}/messages",
-  summary: "Delete old messages",
+  summary: "Delete messages before an offset",
   request: { params: TopicPath, query: DeletionQuery },
-  responses: { 200: jsonOf(TopicDetails, "The topic with what is left"), ...PROBLEMS },
+  responses: { 200: jsonOf(TopicDetails, "The topic after the deletion"), ...PROBLEMS },
 });
 
-/** Makes the routes. */
+/** Creates the topic routes. */
 export function topicRoutes(): App {
   const app = newApp();
   app.openapi(listTopics, async (context) => {
@@ -209,7 +211,7 @@ export function topicRoutes(): App {
     const broker = context.var.access.broker();
     const changes = parseSettings(TOPIC_SETTINGS, Object.entries(settings));
     await broker.createTopic(name, { partitions, settings: changes });
-    // Relative: a proxy may have put the node below a path.
+    // Use a relative URL, because a proxy may serve the node under a path prefix.
     context.header("location", `topics/${name}`);
     const isVisible = context.var.access.may("describe", "topic", name);
     return context.json(isVisible ? await detailsOf(broker, name) : { name }, 201);
@@ -221,7 +223,7 @@ export function topicRoutes(): App {
     const changes = parseSettings(TOPIC_SETTINGS, Object.entries(settings ?? {}));
     const known = await mustDescribe(broker, topic);
     const added = known.partitions.length === partitions ? undefined : partitions;
-    // A topic can't get fewer partitions again. So it gets them last, when nothing else can be refused.
+    // Adding partitions is irreversible, so do it last, after every other step has succeeded.
     if (added !== undefined) await broker.addPartitions(topic, added, { validateOnly: true });
     if (settings !== undefined) await broker.changeSettings(topic, changes);
     if (added !== undefined) await broker.addPartitions(topic, added);
@@ -230,7 +232,7 @@ export function topicRoutes(): App {
   app.openapi(deleteTopic, async (context) => {
     const broker = context.var.access.broker();
     const { name } = await mustDescribe(broker, context.req.valid("param").topic);
-    // ⛔ Not the id that this node knows: it may be that of a topic that was deleted before.
+    // ⛔ Don't default to the locally known id. It may be stale, and belong to an earlier topic of the same name.
     await broker.deleteTopic(name, context.req.valid("query").id ?? null);
     return context.body(null, 204);
   });
@@ -259,7 +261,7 @@ async function detailsOf(broker: Broker, name: string): Promise<TopicDetails> {
     search: name,
     isVisible: (topic: string) => topic === name,
   };
-  // This asks the cluster if this node doesn't know the topic yet.
+  // This refreshes the metadata if the topic is not known locally.
   await mustDescribe(broker, name);
   const [found] = (await broker.selectTopics(exactly)).topics;
   if (found === undefined) throw new UnknownTopicError(name);
@@ -269,14 +271,14 @@ async function detailsOf(broker: Broker, name: string): Promise<TopicDetails> {
 }
 
 type SelectedTopic = SelectedTopics["topics"][number];
-/** Bytes of each partition on this node. */
+/** Size of each partition on this node, in bytes. */
 type StoredBytes = ReturnType<Broker["storedBytes"]>;
 
 function topicOf(selected: SelectedTopic, stored: StoredBytes): Topic {
   const { description: { name, partitions, replicationFactor, settings, topicId }, rows } =
     selected;
   const { bytes, entries: messages, ms } = retentionIn(settings);
-  /** `null`: this node doesn't know it of all partitions. */
+  /** Sums over the partitions. Returns `null` if any value is unknown. */
   const sum = (of: (row: PartitionRow) => number | null) =>
     rows.map(of).reduce((a, b) => a === null || b === null ? null : a + b, 0);
   return {
@@ -314,7 +316,7 @@ function partitionsOf({ description, rows }: SelectedTopic, stored: StoredBytes)
       nextOffset: row.next_offset,
       sharedCursor: row.cursor_offset,
       segments: row.segments,
-      // The open segment counts only on the nodes that hold it.
+      // The open segment's size is known only on its replicas.
       bytes: Math.max(
         row.sealed_bytes,
         stored.get(partitionName(row.topic, row.partition)) ?? 0,

@@ -1,5 +1,5 @@
 /**
- * Routes for transactions: to commit one in a single request, and to see and abort those that are open.
+ * Routes that commit one-shot transactions, and list and abort open transactions.
  *
  * @module
  */
@@ -25,72 +25,72 @@ import { type App, contentOf, jsonOf, newApp, PROBLEMS } from "./routes.ts";
 import { count, listOf, only, PARTITION_MAX, TopicName } from "./schemas.ts";
 import { type RoutedMessage, tombstoneCopies } from "./tombstone_copies.ts";
 
-/** Partitions that a request writes to. Where its messages are is kept with the commit, in at most 64 KiB. */
+/** Maximum number of partitions per request. Their offsets are stored with the commit, in at most 64 KiB. */
 const PARTITIONS_MAX = 1000;
 
 const partition = count.max(PARTITION_MAX);
 
-/** How a group moves in one partition. */
+/** A conditional offset commit for one partition. */
 const OffsetCommitChange = only({
   topic: TopicName,
   partition: partition.default(0),
   topicId: z.string().max(100).optional()
-    .describe("The `id` of the topic that was read. If the topic has another one now: 410"),
-  from: count.nullable().describe("The group's position when it was read; null: it had none"),
+    .describe("Expected topic id. A mismatch returns 410"),
+  from: count.nullable().describe("Expected committed offset; null if the group has none"),
   to: count.describe("Offset of the next message to read"),
 }).openapi("OffsetCommitChange");
 
-/** All that a transaction does. */
+/** A one-shot transaction. */
 export const NewTransaction = only({
   messages: listOf(only({
     topic: TopicName,
     ...NewMessage.shape,
-    time: z.iso.datetime({ offset: true, error: "write it as 2026-12-20T22:50:00Z" })
-      .refine((time) => Date.parse(time) >= 0, "it is before 1970").optional()
+    time: z.iso.datetime({ offset: true, error: "expected a time such as 2026-12-20T22:50:00Z" })
+      .refine((time) => Date.parse(time) >= 0, "must not be before 1970").optional()
       .describe("Default: now"),
   })).default([]),
   group: only({
     name: GroupName,
     positions: z.array(OffsetCommitChange).min(1).max(PARTITIONS_MAX).refine(
       (all) => new Set(all.map((each) => `${each.topic}/${each.partition}`)).size === all.length,
-      "a partition is there twice",
+      "duplicate partition",
     ),
-  }).optional().describe("A group without members, which moves with the commit"),
+  }).optional().describe("Offsets to commit in the transaction. The group must have no members"),
 }).refine(
   ({ group, messages }) => group !== undefined || messages.length > 0,
-  "a transaction has messages, or a group, or both",
+  "a transaction requires messages, a group, or both",
 ).openapi("NewTransaction");
 export type NewTransaction = z.input<typeof NewTransaction>;
 
-/** Where the messages of a transaction are. */
+/** The offsets of a committed transaction's messages. */
 export const CommittedTransaction = z.object({
   appended: z.array(z.object({ topic: z.string(), partition: count, firstOffset: count, count }))
-    .describe("For each partition. Its messages follow each other, in the order of the request"),
+    .describe("One entry per partition. Its messages are contiguous and in request order"),
 }).openapi("CommittedTransaction");
 export type CommittedTransaction = z.infer<typeof CommittedTransaction>;
 
-/** A transaction that is open or ending. */
+/** A transaction that is open, committing or aborting. */
 export const Transaction = z.object({
-  id: z.string().nullable().describe("Its transactional id; null: it hangs"),
+  id: z.string().nullable().describe("The transactional id; null for a hanging transaction"),
   producerId: z.string().describe("A number with up to 19 digits"),
-  owner: z.string().nullable().describe("The user of its producer; empty: none"),
+  owner: z.string().nullable().describe("The producer's user; empty if there is none"),
   state: z.enum(["open", "committing", "aborting", "hanging"])
-    .describe("`hanging`: the coordinator has lost it, so no timeout ends it"),
+    .describe("A `hanging` transaction is unknown to the coordinator, so it never times out"),
   openMs: count,
   timeoutMs: count.nullable(),
-  partitions: z.array(z.string()).describe("Some in which it hasn't ended, such as `orders/3`"),
-  groups: z.array(z.string()).describe("Some groups that move if it is committed"),
+  partitions: z.array(z.string()).describe("A sample of its open partitions, such as `orders/3`"),
+  groups: z.array(z.string()).describe("A sample of the groups whose offsets it commits"),
   waiting: z.array(z.object({
     partition: z.string(),
-    lastStableOffset: count.describe("Readers of committed messages wait at this offset"),
-    messages: count.describe("Messages from there on, also those of others"),
+    lastStableOffset: count.describe("`read_committed` consumers are blocked at this offset"),
+    messages: count.describe("Number of messages from that offset on, from all producers"),
     groups: z.array(z.string()).nullable()
-      .describe("Groups that have not passed the stable end; null: unknown"),
+      .describe("Groups that have not passed the last stable offset; null if unknown"),
   })).describe("Partitions in which it is the oldest open transaction"),
 }).openapi("Transaction");
 export type Transaction = z.infer<typeof Transaction>;
 
-/** The oldest ones. */
+/** The oldest open transactions. */
 export const TransactionList = z.object({ transactions: z.array(Transaction) })
   .openapi("TransactionList");
 export type TransactionList = z.infer<typeof TransactionList>;
@@ -102,20 +102,20 @@ const commitTransaction = createRoute({
   tags,
   method: "post",
   path,
-  summary: "Write and move all or nothing",
-  description: "Appends messages to any topics, and moves a group, all or nothing. " +
-    "If the group isn't at `from`, the answer is 409 with the code `positionMoved`, and nothing is written.",
+  summary: "Commit a one-shot transaction",
+  description: "Atomically appends messages to any topics and commits a group's offsets. " +
+    "If a committed offset differs from `from`, returns 409 `positionMoved` and writes nothing.",
   request: {
     headers: z.object({
       "idempotency-key": z.string().min(1).max(255).optional().describe(
-        "A text that no other transaction of this user has, such as a UUID. If no answer came, send the same " +
-          "request with the same key: if it was committed, it gets the first answer. " +
-          "The cluster remembers about 100,000 keys of a user, for at most seven days",
+        "A string that is unique among this user's transactions, such as a UUID. A retry of a committed " +
+          "request with the same key returns the original response. " +
+          "The cluster retains about 100,000 keys per user, for at most seven days",
       ),
     }),
     body: { required: true, ...contentOf(NewTransaction) },
   },
-  responses: { 200: jsonOf(CommittedTransaction, "It is committed"), ...PROBLEMS },
+  responses: { 200: jsonOf(CommittedTransaction, "The transaction was committed"), ...PROBLEMS },
 });
 
 const listTransactions = createRoute({
@@ -123,7 +123,7 @@ const listTransactions = createRoute({
   method: "get",
   path,
   summary: "List open transactions",
-  description: "The oldest 1,000, the oldest first, and who waits because of them.",
+  description: "Returns the oldest 1,000, oldest first, with the groups that they block.",
   responses: { 200: jsonOf(TransactionList, "The transactions"), ...PROBLEMS },
 });
 
@@ -132,17 +132,17 @@ const abortTransaction = createRoute({
   method: "delete",
   path: `${path}/{producerId}`,
   summary: "Abort an open transaction",
-  description: "Its messages are never read, and its producer is fenced.",
+  description: "Aborts the transaction and fences its producer.",
   request: {
     params: z.object({
-      producerId: z.string().regex(/^\d{1,19}$/, "write the producerId of GET /v1/transactions")
+      producerId: z.string().regex(/^\d{1,19}$/, "expected a producerId from GET /v1/transactions")
         .openapi({ example: "4711" }),
     }),
   },
-  responses: { 204: { description: "It is aborted" }, ...PROBLEMS },
+  responses: { 204: { description: "The transaction was aborted" }, ...PROBLEMS },
 });
 
-/** Makes the routes. */
+/** Creates the transaction routes. */
 export function transactionRoutes(parts: HttpParts): App {
   const app = newApp();
   app.openapi(commitTransaction, async (context) => {
@@ -167,7 +167,7 @@ export function transactionRoutes(parts: HttpParts): App {
         await broker.transactionCalls.abortHanging(name, { ...open, epoch: open.producerEpoch });
       }
     } else if (!await broker.transactionCalls.abort(row.id)) {
-      const detail = `the transaction of ${row.id} is decided already, and ends by itself`;
+      const detail = `the transaction of ${row.id} is already committing or aborting`;
       throw new HttpError(409, "invalidTransactionState", detail);
     }
     return context.body(null, 204);
@@ -175,14 +175,14 @@ export function transactionRoutes(parts: HttpParts): App {
   return app;
 }
 
-/** The oldest one of the producer. */
+/** Returns the producer's oldest open transaction. */
 function mustFind(report: TransactionsReport, producerId: string): TransactionsReport[number] {
   const row = report.find((each) => each.producerId === producerId);
   if (row !== undefined) return row;
   throw new HttpError(404, "unknownTransaction", `producer ${producerId} has no open transaction`);
 }
 
-/** What is kept with a commit. Each place names its topic by the index of a message that was for it. */
+/** The result that is stored with a commit. Each entry identifies its topic by the index of a message in the request. */
 type Result = [
   digest: string,
   ...[message: number, partition: number, at: number, count: number][],
@@ -227,17 +227,17 @@ async function commit(
   };
 }
 
-/** What a transaction writes to one partition. */
+/** The batch that a transaction writes to one partition. */
 interface PartitionBatch {
   readonly writer: BatchWriter;
-  /** The index of its first message in the request. */
+  /** Index of the batch's first message in the request. */
   readonly first: number;
-  /** Number of the request's messages. The copies of tombstones follow them. */
+  /** Number of messages from the request. Tombstone copies follow them. */
   count: number;
   copies: number;
 }
 
-/** The messages by their partitions. */
+/** Groups the messages into one batch per partition. */
 async function batchesOf(
   parts: AppendParts,
   messages: z.output<typeof NewTransaction>["messages"],
@@ -247,13 +247,13 @@ async function batchesOf(
   const batchOf = (name: string, first: number) => {
     const batch = batches.get(name) ?? { writer: new BatchWriter(), first, count: 0, copies: 0 };
     if (batches.set(name, batch).size <= PARTITIONS_MAX) return batch;
-    throw new TooLargeError(`a request writes to at most ${PARTITIONS_MAX} partitions`);
+    throw new TooLargeError(`a request can write to at most ${PARTITIONS_MAX} partitions`);
   };
   const routed: RoutedMessage[] = [];
   for (const [index, { time, topic, ...json }] of messages.entries()) {
     const { headers, key, partition, value } = messageOf(json);
     mustHaveValidHeaders(headers, { dateMs: nowMs, index });
-    // To look a partition up takes as long as its topic has partitions.
+    // Skip repeated lookups, whose cost is linear in the topic's partition count.
     const named = partition === undefined ? "" : partitionName(topic, partition);
     const name = batches.has(named) ? named : await partitionFor(parts, topic, { key, partition });
     const batch = batchOf(name, index);

@@ -1,5 +1,5 @@
 /**
- * Routes for users and their rights.
+ * Routes for users and their ACLs.
  *
  * @module
  */
@@ -16,31 +16,31 @@ import { HttpError } from "./problems.ts";
 import { type App, contentOf, jsonOf, newApp, PROBLEMS } from "./routes.ts";
 import { changeOf, count, only, page, pageOf, PageQuery } from "./schemas.ts";
 
-/** What somebody may do. */
+/** An ACL: one operation that is allowed on a resource pattern. */
 export const AclBinding = only({
   operation: z.enum(OPERATIONS),
   resource: z.enum(RESOURCES),
   name: z.string().max(1000).describe(
-    "The topic's or group's, or its beginning as in `logs*`. `*`: all. Empty for the cluster",
+    "A resource name, a prefix such as `logs*`, or `*` for all. Empty for the cluster",
   ),
 }).openapi("AclBinding");
 export type AclBinding = z.infer<typeof AclBinding>;
 
-/** What a user may use. null: no limit, or a share of what is free in the cluster. */
+/** A user's quotas. null means unlimited, or a fair share of the cluster's free capacity. */
 export const Quota = only({
   inBytesPerSecond: count.nullable(),
   outBytesPerSecond: count.nullable(),
   connections: count.nullable(),
-  partitions: count.nullable().default(null).describe("Of all topics that the user creates"),
+  partitions: count.nullable().default(null).describe("Total over the topics the user creates"),
   groupBytes: count.nullable().default(null)
-    .describe("Memory for its consumer groups and cursors, bytes"),
+    .describe("Memory for the user's consumer groups and their offsets, in bytes"),
 }).openapi("Quota");
 export type Quota = z.infer<typeof Quota>;
 
 /** A user. */
 export const User = z.object({
   name: z.string(),
-  canLogIn: z.boolean().describe("Whether it has a password"),
+  canLogIn: z.boolean().describe("Whether the user has a password"),
   quota: Quota,
   rights: z.array(AclBinding),
 }).openapi("User");
@@ -51,19 +51,19 @@ export const UserPage = z.object({ users: z.array(User), ...page })
   .openapi("UserPage");
 export type UserPage = z.infer<typeof UserPage>;
 
-/** What to change of a user. */
+/** A partial update of a user. */
 const UserChange = changeOf({
   password: z.string().min(1).max(1000).optional(),
   quota: Quota.optional(),
 }).openapi("UserChange");
 
-/** Rights to grant and to revoke. */
+/** ACLs to grant and revoke. */
 const AclChange = changeOf({
   add: z.array(AclBinding).max(1000).optional(),
   remove: z.array(AclBinding).max(1000).optional(),
 }).openapi("AclChange");
 
-/** The user in a path. */
+/** The user's path parameter. */
 const UserPath = z.object({
   name: z.string().min(1).max(255).openapi({ example: "alice" }),
 });
@@ -76,7 +76,7 @@ const listUsers = createRoute({
   method: "get",
   path: "/v1/users",
   summary: "List users by name",
-  description: "`anonymous` stands for everybody who hasn't logged in.",
+  description: "`anonymous` represents all unauthenticated clients.",
   request: { query: PageQuery },
   responses: { 200: jsonOf(UserPage, "A page"), ...PROBLEMS },
 });
@@ -94,9 +94,9 @@ const putUser = createRoute({
   tags,
   method: "put",
   path,
-  summary: "Create or change a user",
-  description: "What is missing in the body stays as it is. A new password logs the user out. " +
-    "With `If-None-Match: *` there must be no such user yet.",
+  summary: "Create or update a user",
+  description: "Omitted fields are unchanged. A new password logs the user out. " +
+    "With `If-None-Match: *`, the request fails if the user exists.",
   request: {
     params: UserPath,
     headers: z.object({ "if-none-match": z.literal("*").optional() }),
@@ -109,21 +109,21 @@ const deleteUser = createRoute({
   tags,
   method: "delete",
   path,
-  summary: "Remove a user with its rights",
+  summary: "Delete a user and its ACLs",
   request: { params: UserPath },
-  responses: { 204: { description: "It is gone, and logged out" }, ...PROBLEMS },
+  responses: { 204: { description: "The user was deleted and logged out" }, ...PROBLEMS },
 });
 
 const alterAcls = createRoute({
   tags,
   method: "post",
   path: `${path}/rights`,
-  summary: "Grant and revoke rights",
+  summary: "Grant and revoke ACLs",
   request: { params: UserPath, body: { required: true, ...contentOf(AclChange) } },
   responses: { 200: jsonOf(User, "The user"), ...PROBLEMS },
 });
 
-/** Makes the routes. */
+/** Creates the user routes. */
 export function userRoutes(): App {
   const app = newApp();
   app.openapi(listUsers, async (context) => {
@@ -162,7 +162,7 @@ export function userRoutes(): App {
 
 async function findUser(broker: Broker, name: string): Promise<User> {
   const report = (await broker.users.list()).find((user) => user.name === name);
-  if (report === undefined) throw new HttpError(404, "unknownUser", `there is no user ${name}`);
+  if (report === undefined) throw new HttpError(404, "unknownUser", `user ${name} not found`);
   return userOf(report);
 }
 
@@ -170,7 +170,7 @@ function userOf({ credentials, name, quota, rights }: UserReport): User {
   return { name, canLogIn: credentials.length > 0, quota, rights: rights.map(aclJson) };
 }
 
-/** A right, with its prefix as in `logs*`. */
+/** Converts an ACL to JSON, in which a prefix is written as `logs*`. */
 export function aclJson({ isPrefix, name, operation, resource }: GrantedAcl): AclBinding {
   return { operation, resource, name: isPrefix ? `${name}*` : name };
 }

@@ -179,7 +179,7 @@ function metadataRequest(count: number): Uint8Array {
 
 Deno.test("decodeRequest() refuses a count that the request doesn't hold", () => {
   assert.throws(() => decodeRequest(metadataRequest(2 ** 31 - 1)), /More than 100000/);
-  assert.throws(() => decodeRequest(metadataRequest(ELEMENTS_MAX)), /Too short/);
+  assert.throws(() => decodeRequest(metadataRequest(ELEMENTS_MAX)), /Truncated input/);
   assert.throws(() => decodeRequest(metadataRequest(-2)), /length .* is -2/);
 });
 

@@ -202,7 +202,7 @@ export class KafkaSession implements Session {
       this.#recordFailure(error);
     } finally {
       this.#wait?.cancel();
-      this.#shareSessions?.close({ isOrderly: this.#isFinishing });
+      this.#shareSessions?.close({ isGraceful: this.#isFinishing });
       connection.close();
       this.#responses.discard();
       this.#retained.release();

@@ -272,7 +272,7 @@ Deno.test("KafkaSession refuses damaged batches, each with its error", async () 
   old[16] = 1;
   const { errorCode, errorMessage } = await produce(client, old);
   assert.equal(errorCode, ERROR_CODES.INVALID_RECORD);
-  assert.match(errorMessage ?? "", /use a client from 2017 or later/);
+  assert.match(errorMessage ?? "", /Use a client from 2017 or later/);
   const large = batchOf("a".repeat(950_000));
   assert.equal((await produce(client, large)).errorCode, ERROR_CODES.MESSAGE_TOO_LARGE);
 });

@@ -95,7 +95,7 @@ class LongProduceReader {
       this.#batchBytes += bytes;
       return await this.#copy(bytes);
     }
-    this.#frame.cut(start);
+    this.#frame.truncate(start);
     this.#frame.raw(this.#isFlexible ? Uint8Array.of(0) : new Uint8Array(4).fill(0xff)); // null
     this.#omittedBytes.push(bytes);
     await this.#take(bytes, () => {});

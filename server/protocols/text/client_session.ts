@@ -8,7 +8,7 @@
  * @module
  */
 
-import type { NodeMetrics, TopicState } from "../../../client/report_types.ts";
+import type { NodeMetrics, TopicState } from "../../../client/wire/report_types.ts";
 import {
   FrameReader,
   parseRequest,

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { fake } from "../../../tests/helpers/fake.ts";
-import type { NodeMetrics, TopicState } from "../../../client/report_types.ts";
+import type { NodeMetrics, TopicState } from "../../../client/wire/report_types.ts";
 import { RequestWriter } from "../../../client/wire/mod.ts";
 import { DiskFullError, RecordBatchBuilder } from "../../../storage/mod.ts";
 import { concatBytes, TURN_MS } from "../../../world/mod.ts";

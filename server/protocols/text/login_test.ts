@@ -114,7 +114,7 @@ Deno.test("logIn() tells the listener when the client has given the password, no
 Deno.test("logIn() delays a host after wrong passwords, before it checks the next one", async () => {
   const node = stranger();
   const { client, clock, wrong } = node;
-  for (let guess = 0; guess < 20; guess++) wrong.note(client);
+  for (let guess = 0; guess < 20; guess++) wrong.recordFailure(client);
   client.requests("AUTH sesame", "GET logs");
   client.endOfStream();
   const reading = readAll(node);

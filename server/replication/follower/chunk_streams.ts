@@ -1,8 +1,8 @@
 /**
- * The source's side of a copy that has several pieces in flight.
+ * The source side of a pipelined replica copy.
  *
- * A piece ends where an append ended, so only the source knows where the next one begins. The target therefore numbers
- * its requests: piece 0 begins a stream at a position, and each further piece follows the one before it.
+ * Chunks end on append boundaries, so only the source can tell where the next one starts. The target therefore numbers
+ * its requests. Chunk 0 starts a stream at a position, and each later chunk follows the previous one.
  *
  * @module
  */
@@ -12,23 +12,23 @@ import { UnavailableError } from "../../common/mod.ts";
 import { BoundedLog, type SharedDigests } from "../segment/mod.ts";
 import type { LocatedBatch } from "./replica.ts";
 
-/** Names one piece of a stream. */
+/** Identifies one chunk of a stream. */
 export interface ChunkRequest {
-  /** Where piece 0 begins. */
+  /** Position at which chunk 0 starts. */
   position: number;
   /** The sealed length. */
   end: number;
-  /** 0, 1, 2 … */
+  /** Zero-based index of the chunk. */
   piece: number;
 }
 
-/** The requests of one target. */
+/** The state of one target's copy. */
 interface Stream {
   readonly start: number;
   readonly end: number;
-  /** Number of pieces that were requested. */
+  /** Number of chunks requested so far. */
   pieces: number;
-  /** Resolves with the position after the last of them. */
+  /** Resolves with the position after the last requested chunk. */
   next: Promise<number>;
 }
 
@@ -39,14 +39,14 @@ interface PartialDigest {
 }
 
 /**
- * Reads the pieces, and computes the log's digest from them: the comparison after the copy needs no second read here.
- * A log has one stream. A second target ends the stream of the first one, which then retries.
+ * Reads chunks and computes the log's digest from them, so that verifying the copy needs no second read on the source.
+ * Each log has one stream. A second target cancels the stream of the first, which then retries.
  */
 export class ChunkStreams {
   readonly #crc32c: Crc32c;
   readonly #digests: Pick<SharedDigests, "remember">;
   readonly #streams: WeakMap<Log, Stream> = new WeakMap();
-  /** They outlast streams: a long copy has many of these. */
+  /** Kept across streams, because a large copy uses many streams. */
   readonly #partialDigests: WeakMap<Log, PartialDigest> = new WeakMap();
 
   constructor({ crc32c, digests }: { crc32c: Crc32c; digests: Pick<SharedDigests, "remember"> }) {
@@ -55,9 +55,9 @@ export class ChunkStreams {
   }
 
   /**
-   * Reads a piece of about `maxBytes`. Call it in the order in which the requests arrive.
+   * Reads a chunk of about `maxBytes`. Must be called in request order.
    *
-   * @throws {UnavailableError} if the piece is not the next one of the stream, or begins at its end.
+   * @throws {UnavailableError} if the chunk is out of sequence, or starts at the end of the stream.
    */
   read(log: Log, request: ChunkRequest & { maxBytes: number }): Promise<LocatedBatch> {
     const { end, maxBytes, piece, position: start } = request;
@@ -67,7 +67,7 @@ export class ChunkStreams {
     const stream = this.#streams.get(log);
     if (stream?.start !== start || stream.end !== end || stream.pieces !== piece) {
       return Promise.reject(
-        new UnavailableError(`piece ${piece} of ${log.name} belongs to a copy that has ended`),
+        new UnavailableError(`chunk ${piece} of ${log.name} belongs to a copy that is no longer active`),
       );
     }
     stream.pieces++;
@@ -78,7 +78,7 @@ export class ChunkStreams {
       return { batch, position };
     });
     stream.next = placed.then(({ batch, position }) => position + batch.count);
-    stream.next.catch(() => {}); // there may be no further piece
+    stream.next.catch(() => {}); // avoid an unhandled rejection after the last chunk
     return placed;
   }
 
@@ -86,9 +86,9 @@ export class ChunkStreams {
   async #begin(log: Log, { end, position }: ChunkRequest): Promise<number> {
     if (position > 0) return position;
     this.#partialDigests.delete(log);
-    // A log of another length is still being cut or completed.
+    // A log with a different length is still being truncated or catching up.
     if (log.endPosition !== end) return position;
-    // ⛔ V1. A digest is computed from the extents, not from the journal's copy in memory. A full disk still gives pieces.
+    // ⛔ V1: compute digests from the extents, not the in-memory journal. A full disk still serves chunks, without one.
     const isInExtents = await log.syncToExtents().then(() => true, () => false);
     if (isInExtents) this.#partialDigests.set(log, { position, checksum: 0 });
     return position;

@@ -1,6 +1,6 @@
 /**
- * The disk space that this node keeps free when it copies sealed segments. The Raft leader has its own floors for the
- * copies of repairs and moves (`repair/step_runner.ts`).
+ * The free disk space that a node reserves when it copies sealed segments. The Raft leader applies its own limits to
+ * repairs and replica moves (see `cluster/repair/step_runner.ts`).
  *
  * @module
  */
@@ -9,14 +9,14 @@ import { READ_BYTES_MAX, UnavailableError } from "../../common/mod.ts";
 import { isPinned, type SegmentInfo } from "../../metadata/mod.ts";
 import type { ReplicasParts } from "./replicas_parts.ts";
 
-/** What a disk keeps free when released segments come back: so many bytes, and this share of what it holds. */
+/** Free space that rehydration must leave: the larger of `bytes` and this fraction of the used space. */
 const REHYDRATION_FREE_SPACE = { bytes: 1024 ** 3, share: 0.1 } as const;
-/** The share of the volume that even the most urgent copy leaves free for appends. */
+/** Fraction of the volume that even the most urgent copy leaves free for appends. */
 export const FREE_SHARE_FLOOR_MIN = 0.02;
 
 type CopySpaceParts = Pick<ReplicasParts, "measure" | "metadata" | "nodeId" | "store">;
 
-/** Whether the bucket has the segment, and it gets more replicas than it has, as opposed to other ones. */
+/** Whether a copy adds a replica of an uploaded segment, as opposed to moving one. */
 export function isRehydrating(
   { metadata }: CopySpaceParts,
   { info, partition: name }: { info: SegmentInfo | undefined; partition: string },
@@ -26,7 +26,7 @@ export function isRehydrating(
   return info.replicas.length < partition.topic.replicationFactor && !isPinned(partition, info);
 }
 
-/** ⛔ The bucket may have far more than fits on the disks. The way back must leave room for appends. */
+/** ⛔ Checks that rehydration leaves free space for appends. The bucket may hold far more data than the disks can. */
 export async function mustHaveSpaceToReturn(parts: CopySpaceParts, bytes: number): Promise<void> {
   const { measure, nodeId, store } = parts;
   const free = (await measure?.())?.freeBytes ?? Infinity;
@@ -35,13 +35,13 @@ export async function mustHaveSpaceToReturn(parts: CopySpaceParts, bytes: number
     Math.max(REHYDRATION_FREE_SPACE.bytes, Math.ceil(REHYDRATION_FREE_SPACE.share * usedBytes));
   if (free >= needed) return;
   throw new UnavailableError(
-    `the disk of node ${nodeId} has ${free} bytes free, and takes a segment that the bucket has only with ${needed}`,
+    `not enough disk space on node ${nodeId} to rehydrate a segment: ${free} bytes free, ${needed} required`,
   );
 }
 
 /**
- * For a replica that is incomplete or corrupt. A rest of one piece is always copied: most seals leave one at the slowest
- * replica, and it takes no more space than an append.
+ * Checks the free space for completing or repairing a replica. A remainder of one chunk is always allowed, because most
+ * seals leave one on the slowest replica, and it is no larger than an append.
  */
 export async function mustHaveSpaceToComplete(parts: CopySpaceParts, bytes: number): Promise<void> {
   const volume = bytes > READ_BYTES_MAX ? await parts.measure?.() : null;
@@ -49,7 +49,7 @@ export async function mustHaveSpaceToComplete(parts: CopySpaceParts, bytes: numb
   const floorBytes = Math.ceil(FREE_SHARE_FLOOR_MIN * volume.sizeBytes);
   if (volume.freeBytes - bytes >= floorBytes) return;
   throw new UnavailableError(
-    `node ${parts.nodeId} has ${volume.freeBytes} bytes free. The copy needs ${bytes}, ` +
-      `and must leave ${floorBytes} for appends. Add disk space or nodes, or delete data`,
+    `not enough disk space on node ${parts.nodeId}: ${volume.freeBytes} bytes free, but the copy needs ${bytes} ` +
+      `and ${floorBytes} are reserved for appends. Add disk space or nodes, or delete data`,
   );
 }

@@ -1,20 +1,20 @@
 /**
- * Remembers durably which segments a node has fenced, and in which it is uncertain (spec/DESIGN.md §6, "Certain").
+ * Persists the segments that a node has fenced, and those whose local replica is uncertain (see
+ * docs/internals/replication.md).
  *
- * The records stand in a log of their own, `fences/N`. An append to it resolves only after its sync, whatever the
- * durability of the partitions: a forgotten fence loses acknowledged entries. If there are several such logs, all
- * count: a new one is complete before the old one is deleted.
+ * The records are stored in a dedicated log, `fences/N`. Appends to it are always synced, regardless of topic durability,
+ * because a lost fence can lose acknowledged messages. If several such logs exist, all of them apply. A new log is
+ * complete before the old one is deleted.
  *
- * | bytes | field of one record |
+ * | bytes | record field |
  * | ----- | ----- |
- * | 4, n | partition, length and UTF-8 |
+ * | 4, n | partition name: length and UTF-8 |
  * | 4 | segment number |
- * | 1 | 0 fenced; 1 uncertain: this node may have less of the segment than it acknowledged |
+ * | 1 | 0 fenced; 1 uncertain (the replica may have lost records that it acknowledged) |
  *
- * An empty log, `doubt/synced` or `doubt/unsynced` (a power loss marker), says that the power may have failed. It is in
- * the first index that the store writes after the power may have failed. ⛔ Only that start of the node knows of the
- * power loss. If the process were killed before the cluster has told it in which segments it is uncertain, the next
- * process would trust what is left of the logs.
+ * An empty log named `doubt/synced` or `doubt/unsynced` is the power loss marker. It is part of the first index that the
+ * log store writes after a possible power loss. ⛔ Only that first start can detect the power loss. Without the marker,
+ * a crash before the uncertain segments are recorded would make the next start trust incomplete logs.
  *
  * @module
  */
@@ -34,37 +34,37 @@ import { logNameOf, type SegmentTarget } from "../segment/mod.ts";
 const LOG_PREFIX = "fences/";
 const POWER_LOSS_PREFIX = "doubt/";
 const UNSYNCED = `${POWER_LOSS_PREFIX}unsynced`;
-/** Room for the fences of one append, at first. */
+/** Initial buffer size for one append of fences. */
 const FENCES_BYTES = 512;
-/** Bytes of one read. */
+/** Read size for loading the fences. */
 const READ_BYTES = 256 * 1024;
 
-/** How long to wait before metadata is requested again, milliseconds. */
+/** Backoff between attempts to refresh metadata, in milliseconds. */
 const METADATA_RETRY_MS = 500;
 
-/** The name of the power loss marker, by how partitions were synced until then. */
+/** Returns the name of the power loss marker for the default durability that was in effect. */
 export function powerLossLogName(durability: Durability): string {
   return durability === "each" ? `${POWER_LOSS_PREFIX}synced` : UNSYNCED;
 }
 
-/** Whether the log of that name holds fences. */
+/** Whether the name is that of a fence log. */
 export function isFenceLogName(name: string): boolean {
   return name.startsWith(LOG_PREFIX);
 }
 
-/** One per node. */
+/** Owns a node's fence log, and the in-memory sets of fenced and uncertain segments. */
 export class Fences {
   readonly #store: LogStore;
   #log: Log;
-  /** ⛔ Grows whenever a segment is fenced or becomes uncertain. */
+  /** ⛔ Incremented whenever a segment is fenced or becomes uncertain. */
   additions = 0;
   readonly #found: FoundFences;
   /** Fenced segments whose fence is durable. */
   readonly #durable: Set<string>;
   readonly #writing: Map<string, Promise<void>> = new Map();
-  /** Fences that are written in this microtask, when all that are requested now are known. */
+  /** The fences that the next microtask writes as one batch. */
   #next: { batch: RecordBatchBuilder; names: string[]; written: Promise<void> } | null = null;
-  /** Created by a `renew` that found no room. The next one uses it. */
+  /** A log created by a `renew()` that failed on a full disk. The next call reuses it. */
   #begun: Log | null = null;
 
   private constructor(store: LogStore, log: Log, found: FoundFences) {
@@ -74,7 +74,7 @@ export class Fences {
     this.#durable = new Set(found.fenced.keys());
   }
 
-  /** Reads all fences. On a full disk `isWritten` is false until `renew` finds room. */
+  /** Loads all fences. If the disk is full, `isWritten` is false until `renew()` succeeds. */
   static async open(store: LogStore): Promise<Fences> {
     const powerLosses = powerLossLogsOf(store).map(({ name }) => name);
     const found: FoundFences = {
@@ -88,36 +88,36 @@ export class Fences {
     for (const log of logs) await readFences(log, found);
     const log = logs.at(-1) ?? store.create(`${LOG_PREFIX}1`, { durability: "each" });
     try {
-      // What recovery found may be in the page cache only. Sync it before anyone relies on it.
+      // The recovered records may exist only in the page cache. Sync them before relying on them.
       for (const each of logs) await each.sync();
     } catch (error) {
       if (!(error instanceof DiskFullError)) throw error;
-      // If the power may have failed, the next process will notice it too, since the store could not write its first
+      // A possible power loss is detected again on the next start, because the log store couldn't write its first
       // index either.
       found.isWritten = false;
     }
     return new Fences(store, log, found);
   }
 
-  /** The power may have failed, and it isn't known yet in which segments this node is uncertain. Ends with `renew`. */
+  /** Whether there was a possible power loss, and the uncertain segments aren't recorded yet. Cleared by `renew()`. */
   get hasUnclearedPowerLoss(): boolean {
     return this.#found.hasUnclearedPowerLoss;
   }
 
   /**
-   * After a power loss: whether partitions without a durability of their own were synced until then. ⛔ Don't take the
-   * current setting: the operator may have changed it because of that power loss.
+   * Whether topics with the default durability synced each append before the power loss. ⛔ Don't use the current
+   * setting instead, because the operator may have changed it in response to that power loss.
    */
   get wasSynced(): boolean {
     return this.#found.wasSynced;
   }
 
-  /** False if there was no room to sync what was read. Ends with `renew`. */
+  /** False if the loaded fences couldn't be synced because the disk was full. Reset by `renew()`. */
   get isWritten(): boolean {
     return this.#found.isWritten;
   }
 
-  /** False if this node may have forgotten a fence. Ends with `renew`. */
+  /** False if a fence may have been lost. Reset by `renew()`. */
   get isCertain(): boolean {
     return this.#logs().every((log) => log.certain);
   }
@@ -127,17 +127,17 @@ export class Fences {
     return [...this.#found.fenced].filter(([name]) => this.#durable.has(name)).map(([, at]) => at);
   }
 
-  /** Segments in which this node is uncertain. */
+  /** Segments whose local replica is uncertain. */
   get uncertain(): SegmentTarget[] {
     return [...this.#found.uncertain.values()];
   }
 
-  /** Whether the segment is fenced. `name`: of its log, if the caller knows it already. */
+  /** Whether the segment is fenced. Pass the log `name` if it is already known. */
   has(target: SegmentTarget, name = logNameOf(target)): boolean {
     return this.#found.fenced.has(name);
   }
 
-  /** Whether this node is uncertain in the segment. `name`: as for `has`. */
+  /** Whether the segment's local replica is uncertain. Pass the log `name` if it is already known. */
   isUncertain(
     target: SegmentTarget,
     name = logNameOf(target),
@@ -146,8 +146,8 @@ export class Fences {
   }
 
   /**
-   * Fences the segment. `has` is true from the call on. ⛔ Resolves when the fence is durable: only then may it be
-   * reported. If it rejects, the segment is fenced for this process all the same.
+   * Fences the segment, effective immediately. ⛔ Resolves when the fence is durable, and must not be reported before
+   * then. If the write fails, the segment stays fenced in memory.
    */
   add(target: SegmentTarget): Promise<void> {
     const name = logNameOf(target);
@@ -158,9 +158,9 @@ export class Fences {
   }
 
   /**
-   * Notes durably in which further segments this node is uncertain, and begins a new log, so that damage to the old
-   * one doesn't count any more. Drops the records of segments for which `isSealed` is true. ⛔ That must be something
-   * that every later process of this node knows from its start.
+   * Persists additional uncertain segments, and switches to a new log so that corruption of the old one no longer
+   * matters. Drops the records of segments for which `isSealed` is true. ⛔ `isSealed` must be based on durable state
+   * that is available immediately after any restart.
    */
   async renew(
     uncertain: readonly SegmentTarget[],
@@ -188,9 +188,9 @@ export class Fences {
         } else batch.add(encode(target, kind));
       }
     }
-    // From here on new fences go to the new log. A fence counts in whichever log it is.
+    // New fences go to the new log from here on. A fence is valid in either log.
     this.#log = log;
-    // Not the fences that are added during the write: their own write makes them durable.
+    // Excludes fences that are added during the write. Their own write makes them durable.
     const written = [...this.#found.fenced.keys()];
     if (batch.count > 0) await log.append(batch);
     else await log.sync();
@@ -204,8 +204,8 @@ export class Fences {
   }
 
   /**
-   * Drops the fences of segments that have ended, if they are the most: each failover adds one per segment. `isEnded`: as for
-   * {@link renew}, which must not run at the same time.
+   * Drops the fences of closed segments once they are the majority. Each failover adds one fence per segment. `isEnded`
+   * has the same contract as in {@link renew}, which must not run concurrently.
    */
   async shrink(isEnded: (target: SegmentTarget) => boolean): Promise<void> {
     let ended = 0;
@@ -217,7 +217,7 @@ export class Fences {
     return this.#store.list().filter(({ name }) => name.startsWith(LOG_PREFIX));
   }
 
-  /** A recovery of thousands of segments fences many of them at the same time: they share one append. */
+  /** Batches concurrent fences into one append, because a failover may fence thousands of segments. */
   #write(name: string, target: SegmentTarget): Promise<void> {
     const { batch, names, written } = this.#next ??= this.#beginWrite();
     batch.add(encode(target, KIND_FENCED));
@@ -247,7 +247,7 @@ function powerLossLogsOf(store: LogStore): Log[] {
 }
 
 interface FoundFences {
-  /** By the name of their log. A segment is here from the moment at which its fence is requested. */
+  /** Keyed by log name. A segment is added as soon as its fence is requested. */
   fenced: Map<string, SegmentTarget>;
   uncertain: Map<string, SegmentTarget>;
   hasUnclearedPowerLoss: boolean;
@@ -276,7 +276,7 @@ function encode(target: SegmentTarget, kind: number): Uint8Array {
   return new ByteWriter().string(target.partition).u32(target.segment).u8(kind).view;
 }
 
-/** What {@link settleUncertain} needs. */
+/** Dependencies of {@link settleUncertain}. */
 export interface SettleParts {
   nodeId: number;
   fences: Pick<
@@ -284,9 +284,9 @@ export interface SettleParts {
     "hasUnclearedPowerLoss" | "isCertain" | "isWritten" | "renew" | "wasSynced"
   >;
   metadata: Pick<Metadata, "refresh" | "state">;
-  /** Whether no node will ever follow a writer of the segment again. */
+  /** Whether the segment is permanently closed, so that no writer is ever accepted for it again. */
   isEnded: (target: SegmentTarget) => boolean;
-  /** There is no room to write the fences. This node can't follow metadata, and should get no new segments. */
+  /** Called if the disk is too full to write the fences. The node then lags on metadata, and should get no segments. */
   onOutOfSpace: () => void;
   isStopped: () => boolean;
   clock: Clock;
@@ -294,9 +294,9 @@ export interface SettleParts {
 }
 
 /**
- * ⛔ A node that may have forgotten records or fences takes part in no segment that was open when it became uncertain
- * (spec/DESIGN.md §6, "Certain"). The cluster says which segments those are, and the fences remember them. Resolves
- * when that is done. Until then the node takes part in no segment.
+ * ⛔ A node that may have lost records or fences must not participate in any segment that was open at the time. This
+ * function gets those segments from current metadata, and persists them as uncertain. Until it resolves, the node
+ * participates in no segment. See docs/internals/replication.md.
  */
 export async function settleUncertain(parts: SettleParts): Promise<void> {
   const { clock, fences, isEnded, isStopped, logger, metadata, nodeId, onOutOfSpace } = parts;
@@ -306,19 +306,19 @@ export async function settleUncertain(parts: SettleParts): Promise<void> {
     try {
       await metadata.refresh();
       const uncertain = uncertainSegments(metadata.state, { id: nodeId, fences });
-      // ⛔ Keep the segments that are sealed only by what this process has learned just now. The next process may know
-      // less at first, and would follow the old writer again (spec/DECISIONS.md, 19).
+      // ⛔ Keep the segments whose seal is known only in memory. After a restart, metadata may be older at first, and the
+      // node would accept the old writer again.
       await fences.renew(uncertain, isEnded);
       if (uncertain.length > 0) {
-        logger.log("warn", "this node may have forgotten what it acknowledged in open segments", {
+        logger.log("warn", "acknowledged writes may have been lost; open replicas are uncertain", {
           segments: uncertain.length,
         });
       }
       return;
     } catch (error) {
       const message = error instanceof DiskFullError
-        ? "waiting for room on the disk to write down the fences"
-        : "waiting for the cluster to tell which segments are open";
+        ? "waiting for free disk space to persist fences"
+        : "waiting for current metadata to determine the open segments";
       logger.log("info", message, { reason: (error as Error).message });
       await sleep(clock, METADATA_RETRY_MS);
     }
@@ -326,9 +326,9 @@ export async function settleUncertain(parts: SettleParts): Promise<void> {
 }
 
 /**
- * The open segments that the node should hold and is uncertain in: all of them if it may have forgotten a fence,
- * otherwise those whose records are acknowledged before their sync. (Storage notices by itself if records are
- * missing.)
+ * Returns the open segments whose replica on this node is uncertain. If a fence may have been lost, that is all of them.
+ * After a power loss, it is those that acknowledge records before syncing. The log store detects other missing records
+ * itself.
  */
 export function uncertainSegments(
   { partitions }: Pick<MetadataState, "partitions">,

@@ -1,8 +1,12 @@
 /**
- * The replicas that this node holds and doesn't write. `replicas.ts` knows all of them: it answers writers, recoveries
- * and repairs. Its parts: one replica, which appends at its own end (`replica.ts`), the fences (`fences.ts`), and
- * copies of what a replica lacks (`replica_copier.ts`, within the floors of `copy_space.ts`; `chunk_streams.ts` at their
- * source). Uses `segment/`.
+ * The follower side of replication. `replicas.ts` owns the local replicas that this node doesn't lead, and serves
+ * requests from leaders, recoveries and repair.
+ *
+ * - `replica.ts` appends to one replica.
+ * - `fences.ts` persists fences.
+ * - `replica_copier.ts` copies missing records, within the limits of `copy_space.ts`. `chunk_streams.ts` is the source.
+ *
+ * Uses `segment/`.
  *
  * @module
  */

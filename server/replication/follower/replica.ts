@@ -1,8 +1,8 @@
 /**
- * This node's replica of a segment that another node writes, or that is closed.
+ * The local replica of a segment that another node leads, or that is closed.
  *
- * It appends only at exactly its own end, and says how much is durable. ⛔ Once fenced, it acknowledges nothing to the
- * writer, not even entries that it has (spec/DESIGN.md §6 has the schedule that goes wrong).
+ * It accepts appends only at its log end, and reports its durable position. ⛔ Once fenced, it acknowledges nothing to the
+ * leader, not even records that it already has. docs/internals/replication.md shows the race that this prevents.
  *
  * @module
  */
@@ -33,31 +33,31 @@ export interface LocatedBatch {
   batch: RecordBatch;
 }
 
-/** What a writer streams to a replica. */
+/** A batch in the replication stream. */
 export interface StreamedBatch extends LocatedBatch {
-  /** How many entries of the segment were committed when this was sent. */
+  /** Number of committed messages in the segment when the batch was sent. */
   committed: number;
-  /** What was undecided and aborted there. */
+  /** The transaction state at that high watermark. */
   transactions: TransactionSummary;
 }
 
-/** How much a replica has. Positions count control records too. */
+/** A replica's log end and durable position. Positions include control records. */
 export interface ReplicaExtent {
-  /** One past the last record. */
+  /** The position after the last record. */
   end: number;
-  /** One past the last record that is durable by the partition's mode. */
+  /** The position after the last record that is durable under the topic's fsync policy. */
   durable: number;
 }
 
-/** Waits for an append without a promise. ⛔ It may be called in the middle of the store's work, and must not throw. */
+/** Callbacks for the outcome of an append. ⛔ They may run inside a log store operation, and must not throw. */
 export interface ExtentWaiter {
   resolve(extent: ReplicaExtent): void;
   reject(error: unknown): void;
 }
 
-/** Records that wait for a replica's log. */
+/** An append that is waiting to become durable in the replica's log. */
 class ReplicaAppend implements AppendWaiter {
-  /** The log has accepted them. */
+  /** Whether the log has accepted the records. */
   isTaken = false;
 
   constructor(
@@ -76,22 +76,22 @@ class ReplicaAppend implements AppendWaiter {
   }
 }
 
-/** One per segment that this node holds and doesn't write. */
+/** Owns the log of one follower replica. Called by `Replicas`. */
 export class Replica {
   readonly partition: string;
   readonly segment: number;
-  /** For {@link Replicas}: the node that it was last found to follow. */
+  /** The leader that this replica was last validated against. Cached by {@link Replicas}. */
   leader = 0;
   readonly #emit: SegmentEmitter;
   #log: Log | undefined;
-  /** Where its own last append has ended. Records behind that were found in the log. */
+  /** End position of this object's last append. Any later records were already in the log. */
   #appendedEnd = 0;
-  /** Everything before this position is known to be durable. */
+  /** All records before this position are durable. */
   #durable = 0;
-  /** The count of committed entries that the writer last sent. */
+  /** The committed message count that the leader last sent. */
   #committed = 0;
   #transactions: TransactionSummary | null = null;
-  /** Syncs what recovery found, before any of it is acknowledged. `null`: that isn't going on. */
+  /** The pending sync of recovered records, which must complete before they are acknowledged. `null` if none. */
   #opening: Promise<void> | null = null;
   /** ⛔ The log has records that it didn't append itself, and that may not be synced. */
   #hasFound = false;

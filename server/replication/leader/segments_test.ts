@@ -429,5 +429,5 @@ Deno.test("Segments reports a trim that keeps failing, and a seal that hangs", a
   lone.isStuck = () => true;
   segments.led("t")!.seal();
   await checkFor(11);
-  assert.deepEqual(problems(), ["rollover stalled: t: an attempt makes no progress"]);
+  assert.deepEqual(problems(), ["rollover stalled: t: the job is not making progress"]);
 });

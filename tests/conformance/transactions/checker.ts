@@ -7,7 +7,7 @@
 
 import type { PartitionWithEpoch } from "../../../server/common/mod.ts";
 import {
-  decodeEntry,
+  decodeOffsetRecord,
   INTERNAL_OFFSETS_TOPIC,
   type OffsetRecord,
 } from "../../../server/features/groups/offsets/mod.ts";
@@ -119,13 +119,13 @@ function stepsIn(reader: RecordReader): Step[] {
 function entriesIn({ bytes, end, isControl, recordStart }: RecordReader): Step[] {
   if (isControl) return [];
   const messages = messagesOf({ bytes: bytes.subarray(recordStart, end), firstOffset: 0 });
-  return [...messages].flatMap((message) => stepOfEntry(decodeEntry(message)) ?? []);
+  return [...messages].flatMap((message) => stepOfEntry(decodeOffsetRecord(message)) ?? []);
 }
 
 /** `null`: it is the tombstone of a change, which says nothing. */
 function stepOfEntry(entry: OffsetRecord): Step | null {
-  if (entry.kind === "move") {
-    const key = offsetKey({ groupId: entry.cursor, partition: entry.partition.name });
+  if (entry.kind === "offset") {
+    const key = offsetKey({ groupId: entry.groupId, partition: entry.partition.name });
     return { kind: "position", key };
   }
   const { name } = entry;

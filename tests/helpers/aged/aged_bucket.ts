@@ -23,7 +23,7 @@ import {
   type ObjectStore,
   ObjectStoreError,
   PAGE_OBJECTS_MAX,
-  placeOf,
+  resolveRange,
   sha256Of,
 } from "../../../world/mod.ts";
 import type { RepeatedSegment } from "./repeated_segment.ts";
@@ -97,7 +97,7 @@ export class AgedBucket implements ObjectStore {
   get(name: string, range: ObjectRange): Promise<ObjectBytes> {
     return Promise.try(() => {
       const { lengthBytes, slice } = this.#mustFind(name);
-      const { end, start } = placeOf(range, { name, lengthBytes });
+      const { end, start } = resolveRange(range, { name, lengthBytes });
       return { bytes: slice(start, end), lengthBytes };
     });
   }

@@ -125,22 +125,22 @@ export class Scenario {
       case "propose":
         return this.#on(first, (core) => {
           const result = core.propose(args.slice(1).map((text) => encoder.encode(text)));
-          if (!result.ok) this.#say(`refused: ${result.reason}`);
+          if (!result.ok) this.#say(`rejected: ${result.reason}`);
         });
       case "read":
         return this.#on(first, (core) => {
           const requestId = ++this.#requestId;
-          if (!core.readIndex(requestId)) this.#say(`refused: read ${requestId}`);
+          if (!core.readIndex(requestId)) this.#say(`rejected: read ${requestId}`);
         });
       case "change":
         return this.#on(first, (core) => {
           const result = core.changeMembership(changeOf(options));
-          if (!result.ok) this.#say(`refused: ${result.reason}`);
+          if (!result.ok) this.#say(`rejected: ${result.reason}`);
         });
       case "transfer":
         return this.#on(first, (core) => {
           const refusal = core.transferLeadership(Number(args[1]));
-          if (refusal !== null) this.#say(`refused: ${refusal}`);
+          if (refusal !== null) this.#say(`rejected: ${refusal}`);
         });
       case "deliver":
         for (const message of this.#take(args, options)) this.#deliver(message);
@@ -316,7 +316,7 @@ export class Scenario {
       this.#say(`  ${node.id} applies ${ready.committed.map(formatEntry).join(", ")}`);
     }
     for (const { requestId, index } of ready.reads) {
-      this.#say(`  ${node.id} may answer read ${requestId} at ${index}`);
+      this.#say(`  ${node.id} may serve read ${requestId} at ${index}`);
     }
   }
 

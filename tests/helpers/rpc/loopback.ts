@@ -17,7 +17,7 @@ export const CALLER: Readonly<RpcCaller> = {
   nodeId: 1,
   incarnation: "",
   nodeEpoch: "",
-  isProved: true,
+  isAuthenticated: true,
   version: PROTOCOL_VERSION,
 };
 

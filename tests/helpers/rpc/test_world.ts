@@ -106,7 +106,7 @@ export interface TestNode {
   peers: Peers;
   failures: unknown[];
   /** The calls of the `LoginThrottleGuard`. */
-  wrongPasswords: string[];
+  loginThrottle: string[];
   close(): void;
 }
 
@@ -129,7 +129,7 @@ export async function startNode(
   options: TestNodeOptions = {},
 ): Promise<TestNode> {
   const failures: unknown[] = [];
-  const wrongPasswords: string[] = [];
+  const loginThrottle: string[] = [];
   const address: Address = { host: world.host(nodeId), port: options.port ?? 0 };
   const identity: NodeIdentity = {
     nodeId,
@@ -153,9 +153,9 @@ export async function startNode(
   };
   const peers = new Peers(shared);
   const server = await RpcServer.listen({
-    wrongPasswords: {
-      delay: () => Promise.resolve(void wrongPasswords.push("delay")),
-      note: () => void wrongPasswords.push("note"),
+    loginThrottle: {
+      delay: () => Promise.resolve(void loginThrottle.push("delay")),
+      recordFailure: () => void loginThrottle.push("recordFailure"),
     },
     ...shared,
     address,
@@ -168,5 +168,5 @@ export async function startNode(
     peers.close();
     server.close();
   };
-  return { identity, server, peers, failures, wrongPasswords, close };
+  return { identity, server, peers, failures, loginThrottle, close };
 }

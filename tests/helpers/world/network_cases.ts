@@ -86,7 +86,7 @@ export function testNetwork(
     );
     await assert.rejects(
       network.listen({ host: "192.0.2.1", port: 0 }),
-      hasCode("AddressNotAvailable", /no such address/),
+      hasCode("AddressNotAvailable", /not available on this host/),
     );
     listener.close();
     listener.close();
@@ -181,7 +181,7 @@ export function testNetwork(
     socket.resetAndDestroy();
     await assert.rejects(
       reading,
-      hasCode("Other", /^Connection with 127\.0\.0\.1:\d+ broke: .*reset/i),
+      hasCode("Other", /^Connection with 127\.0\.0\.1:\d+ failed: .*reset/i),
     );
     await assert.rejects(server!.write(new Uint8Array(1)), NetworkError);
     server!.close();

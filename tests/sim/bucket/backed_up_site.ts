@@ -208,16 +208,16 @@ export class BackedUpSite extends Site {
     if (whole.length === 0) return false;
     const atMs = at?.(offered.map(({ timeMs }) => timeMs)) ??
       (offered.at(-1)!.isWhole ? undefined : whole.at(-1)!.timeMs);
-    const plan = await site.plan(atMs), { moment } = plan;
+    const plan = await site.plan(atMs), { restorePoint } = plan;
     const wanted = offered.findLast(({ timeMs }) => timeMs <= (atMs ?? Infinity))!;
-    if (moment.timeMs !== wanted.timeMs) {
-      site.fail(`--at ${atMs} takes the moment of ${moment.timeMs}, not of ${wanted.timeMs}`);
+    if (restorePoint.timeMs !== wanted.timeMs) {
+      site.fail(`--at ${atMs} takes the moment of ${restorePoint.timeMs}, not of ${wanted.timeMs}`);
     }
     site.transcript.add("restore", wanted.name);
     const holes = await site.restore(plan);
     const mayHaveHoles = vanished.size > 0 && sinceMs === 0;
     if (holes > 0 && !mayHaveHoles) site.fail(`${wanted.name} has ${holes} holes`);
-    const isWhole = !moment.partitions.some(({ isUnresponsive }) => isUnresponsive) &&
+    const isWhole = !restorePoint.partitions.some(({ isUnresponsive }) => isUnresponsive) &&
       !mayHaveHoles;
     const seen = await look(site, this.history, { mayHaveHoles });
     // The bucket's clock tells the beginning of its present step.
@@ -225,8 +225,8 @@ export class BackedUpSite extends Site {
     const timeOf = (ms: number, plusMs: number) =>
       Math.max(sinceMs, this.#simulatedMs(ms) + plusMs);
     const round = {
-      startMs: timeOf(moment.startMs, 0),
-      endMs: timeOf(Math.min(moment.timeMs, modifiedMs), dateStepMs),
+      startMs: timeOf(restorePoint.startMs, 0),
+      endMs: timeOf(Math.min(restorePoint.timeMs, modifiedMs), dateStepMs),
       writtenMs: timeOf(modifiedMs, dateStepMs),
       isWhole,
     };

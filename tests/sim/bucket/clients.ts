@@ -18,7 +18,7 @@ import {
   INTERNAL_OFFSETS_TOPIC,
   offsetsTopicSettingsOf,
 } from "../../../server/features/groups/offsets/mod.ts";
-import { NOBODY } from "../../../server/features/groups/mod.ts";
+import { NON_MEMBER } from "../../../server/features/groups/mod.ts";
 import { type Message, MessageReader } from "../../../server/records/mod.ts";
 import { partitionName } from "../../../server/metadata/mod.ts";
 import type { Producer } from "../../../server/features/transactions/mod.ts";
@@ -185,7 +185,7 @@ export class Clients {
     const offsets = [{ partition: ORDERS, offset: next, leaderEpoch: -1, metadata: "" }];
     const [error] = await this.#site.call(
       random,
-      ({ groups }) => groups.commit(BILLING, NOBODY, offsets),
+      ({ groups }) => groups.commit(BILLING, NON_MEMBER, offsets),
     );
     if (error !== null) throw error;
     move.doneMs = this.#site.clock.nowMs();
@@ -228,7 +228,7 @@ export class Clients {
     const transaction = { sentMs: Infinity, doneMs: Infinity };
     const copies = messages.map(({ offset }) => ({ writer: name, input: offset, transaction }));
     const offsets = [{ partition: source, from, offset: next, leaderEpoch: -1, metadata: "" }];
-    await call((calls) => calls.addOffsets(producer, { groupId: name, member: NOBODY, offsets }));
+    await call((calls) => calls.addOffsets(producer, { groupId: name, member: NON_MEMBER, offsets }));
     await Promise.all(job.outputs.map((output) => this.append(output, copies, random, producer)));
     if (!this.isCalm) await sleep(site.clock, random.between(0, site.shape.thinkMsMax));
     await beforeEnd?.();

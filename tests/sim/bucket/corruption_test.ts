@@ -102,7 +102,7 @@ class HarmedSite extends BackedUpSite {
     for (let moves = 0; !passes(); await this.wait(20)) {
       const waitedMs = this.clock.nowMs() - harmedMs;
       const isLost = says(/no disk has/) ||
-        (moves > 0 && waitedMs > 2000 && says(/lacks the folder/));
+        (moves > 0 && waitedMs > 2000 && says(/is missing the folder/));
       if (isLost) {
         assert.ok(this.#hasLocalRetention, `${this.backupProblems()}`);
         return false;
@@ -110,7 +110,7 @@ class HarmedSite extends BackedUpSite {
       const [, replaced] = /(\S+) was replaced/.exec(this.backup.damage ?? "") ?? [];
       if (replaced !== undefined && this.#replaced !== replaced) this.harm(replaced, undefined);
       this.#replaced = replaced;
-      if (says(/has stopped/) || (waitedMs > 2000 && says(/lacks the folder/))) {
+      if (says(/has stopped/) || (waitedMs > 2000 && says(/is missing the folder/))) {
         assert.ok(++moves <= 2, `${this.backupProblems()}`);
         await this.moveBackup();
         harmedMs = this.clock.nowMs();

@@ -307,7 +307,7 @@ Deno.test("F3: a restore point keeps its manifest after a later fold has replace
   await fill(2);
   await untilEntries("1-4 5");
   await sweeps();
-  const oldest = await plan(parseRestorePointName(named("/moments/")[1]!)!.timeMs);
+  const oldest = await plan(parseRestorePointName(named("/restore-points/")[1]!)!.timeMs);
   assert.deepEqual(await clock.settle(findMissing(oldest)), []);
   await wait(8000);
   assert.ok(!named("/manifests/").includes(older!));

@@ -131,7 +131,7 @@ async function restoreAll(
 ): Promise<void> {
   const { isBrief, restores } = BUCKET_SCENARIOS[scenario];
   const random = site.random.fork("restores");
-  const first = 1 + site.changes.findIndex(({ name }) => name.includes("/moments/"));
+  const first = 1 + site.changes.findIndex(({ name }) => name.includes("/restore-points/"));
   const goesOnAt = isBrief && random.chance(0.5) ? null : random.below(restores + 1);
   for (let count = 0; count <= restores && site.problems.length === 0; count++) {
     const isLast = count === restores;
@@ -169,10 +169,10 @@ function reachedBy(site: BackedUpSite, aging: Aging | null): Record<string, numb
     Boolean,
   );
   return {
-    moments: count("/moments/", true),
+    moments: count("/restore-points/", true),
     partialRestorePoints: count("-partial", true),
     sweeps: count("/sweeps/", true),
-    sweptRestorePoints: count("/moments/", false),
+    sweptRestorePoints: count("/restore-points/", false),
     sweptSegments: count("/segments/", false),
     manifests: count("/manifests/", true),
     sweptManifests: count("/manifests/", false),

@@ -122,7 +122,7 @@ class Cluster extends Site {
   flipBit(name: string): void {
     const object = this.bucket.objects.get(name)!, bytes = object.bytes.slice();
     // In a tail object and in a segment's object, the last record ends with a value.
-    const at = name.includes("/moments/") || name.includes("/meta/")
+    const at = name.includes("/restore-points/") || name.includes("/meta/")
       ? 5
       : new TextDecoder("latin1").decode(bytes).lastIndexOf("real");
     bytes[at]! ^= 1;
@@ -142,7 +142,7 @@ class Cluster extends Site {
   /** Each restore point of the first folder has a beginning of one cluster's values, and all have the same cluster's. */
   async mustHaveOneHistory(clone: Cluster): Promise<void> {
     const folder = this.bucket.names()[0]!.slice(0, 36), dumps: string[][] = [];
-    for (const { timeMs } of (await this.#open(folder)).moments) {
+    for (const { timeMs } of (await this.#open(folder)).restorePoints) {
       dumps.push(await this.dump({ folder, atMs: timeMs }));
     }
     const has = ({ values }: Cluster) => dumps.flat().every((value) => values.includes(value));
@@ -194,17 +194,17 @@ test(
     await site.checkFails(STOPPED);
     await clone.checkFails(STOPPED);
     await site.mustHaveOneHistory(clone);
-    await assert.rejects(site.dump(), /is closed: .*may be those of a copy/);
+    await assert.rejects(site.dump(), /is closed: .*may belong to the clone/);
     // Not even the loss of the evidence ends the conflict.
     clone.end();
-    for (const part of ["claims/", "moments/", "segments/"]) {
+    for (const part of ["claims/", "restore-points/", "segments/"]) {
       for (const name of site.names(part)) site.bucket.objects.delete(name);
     }
     await site.restart();
     await site.write("real", 1);
     await site.wait(4 * EVERY_MS);
     assert.match(site.backupProblems().join(), STOPPED);
-    assert.deepEqual(site.names("moments/"), []);
+    assert.deepEqual(site.names("restore-points/"), []);
   },
 );
 
@@ -386,11 +386,11 @@ test("Rule 13: an idle cluster notices an emptied bucket within two cycles", {},
   await site.verified();
   site.bucket.objects.clear();
   await site.wait(2 * EVERY_MS);
-  assert.match(site.backupProblems().join(), /can't be restored: the bucket has lost/);
+  assert.match(site.backupProblems().join(), /is corrupt: missing from the bucket/);
   // It may be a disk that isn't mounted, so the operator decides.
-  await site.checkFails(/lacks the folder/);
+  await site.checkFails(/is missing the folder/);
   await site.restart();
-  assert.match(site.backupProblems().join(), /can't be restored/);
+  assert.match(site.backupProblems().join(), /latest restore point is corrupt/);
   assert.deepEqual(site.bucket.names(), []);
   await site.moveBackup();
   await site.verified();
@@ -407,14 +407,14 @@ test(
     site.bucket.objects.clear();
     for (const [name, object] of old) site.bucket.objects.set(name, object);
     const sinceMs = site.clock.nowMs();
-    await site.checkFails(/can't be restored/);
+    await site.checkFails(/latest restore point is corrupt/);
     assert.ok(site.clock.nowMs() - sinceMs < 2 * EVERY_MS);
     await site.until("check passes", () => site.backupProblems().length === 0);
     assert.deepEqual(await site.dump(), site.values);
   },
 );
 
-for (const part of ["segments/", "tail/minutes/", "tail/pieces/", "meta/", "moments/"]) {
+for (const part of ["segments/", "tail/minutes/", "tail/pieces/", "meta/", "restore-points/"]) {
   for (const harm of ["deleted", "changed"]) {
     const bounds = part === "tail/pieces/" ? { pieceBytes: 1 } : {};
     test(
@@ -426,7 +426,7 @@ for (const part of ["segments/", "tail/minutes/", "tail/pieces/", "meta/", "mome
         const name = site.names(part).at(-1)!;
         if (harm === "deleted") site.bucket.objects.delete(name);
         else site.flipBit(name);
-        await site.checkFails(/can't be restored/);
+        await site.checkFails(/latest restore point is corrupt/);
         await site.until("check passes", () => site.backupProblems().length === 0);
         assert.deepEqual(await site.dump(), site.values);
       },
@@ -464,7 +464,7 @@ test("Rule 13: a repair doesn't accept the store's checksum for a damaged segmen
   await site.verified();
   const name = site.names("segments/t~")[0]!, good = site.bucket.objects.get(name)!;
   site.bucket.objects.set(name, { ...good, bytes: forgedSegment(good.bytes) });
-  await site.checkFails(/can't be restored/);
+  await site.checkFails(/latest restore point is corrupt/);
   const offload = { "local.retention.bytes": "0" };
   await site.settle("a change", site.insist(site.random, (b) => b.changeSettings("t", offload)));
   await site.write("real", 12);

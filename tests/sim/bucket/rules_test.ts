@@ -79,11 +79,11 @@ class Play extends BackedUpSite {
     // It tells the nodes when a round begins.
     let step: number | null = null;
     this.onStep = ({ kind }) => {
-      if (kind === "withhold") step = 0;
+      if (kind === "deferDeletes") step = 0;
       if (kind === "refresh" && step !== null) return work(++step);
     };
     await this.order(1);
-    await this.awaitObject("/moments/");
+    await this.awaitObject("/restore-points/");
   }
 
   segmentsOf(name: string) {
@@ -336,7 +336,7 @@ test(
     await site.wait(10);
     let moments = 0;
     site.bucket.intercept = ({ from, kind, name }) => {
-      const isLater = kind === "put" && name.includes("/moments/") && ++moments > 1;
+      const isLater = kind === "put" && name.includes("/restore-points/") && ++moments > 1;
       return from !== "n1" || isLater ? "refused" : undefined;
     };
     site.network.healAll();
@@ -381,7 +381,7 @@ test(
     await site.times(2, (random) => site.clients.writeBrief(random));
     let isHeld = false;
     site.bucket.intercept = ({ kind, name }) => {
-      if (isHeld || kind !== "put" || !name.includes("/moments/")) return;
+      if (isHeld || kind !== "put" || !name.includes("/restore-points/")) return;
       if (!site.bucket.names().some((other) => other.includes("/tail/"))) return;
       isHeld = true;
       site.machines[0]!.pause();
@@ -422,7 +422,7 @@ test(
   "M7: a time is the bucket's, whatever the nodes' clocks say",
   { dateErrorMs: -300_000 },
   async (site) => {
-    await site.awaitObject("/moments/");
+    await site.awaitObject("/restore-points/");
     await site.order(1);
     await site.wait(2 * EVERY_MS);
     await site.restoreEach();

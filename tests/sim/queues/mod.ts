@@ -190,7 +190,7 @@ export class QueueLoad {
     const taken = await this.#call(random, ({ queues }) => queues.take(wanted));
     const heldUntilMs = earliestEnd(askedMs, leaseMs);
     await Promise.all(
-      (taken ?? []).flatMap(jobsIn).map(async ({ dueMs, ...job }) => {
+      (taken ?? []).flatMap(messagesIn).map(async ({ dueMs, ...job }) => {
         const delivery = { ...job, askedMs, gotMs: clock.nowMs(), heldUntilMs };
         transcript.add(
           name,
@@ -284,7 +284,7 @@ function wantedOf({ queue, topic }: typeof WORK, holder: string) {
   };
 }
 
-function jobsIn(taken: Taken) {
+function messagesIn(taken: Taken) {
   return [...messagesOf(taken)].flatMap(({ offset, value }) => {
     const span = taken.spans.find(({ end, first }) => first <= offset && offset < end);
     const dueMs = Number(DECODER.decode(value!));

@@ -264,14 +264,14 @@ export class SimNetwork {
     const action = `Can't connect to ${formatAddress(address)}`;
     if (!this.#hosts.has(to)) {
       return Promise.reject(
-        new NetworkError("AddressNotAvailable", `${action}: the host name is unknown.`),
+        new NetworkError("AddressNotAvailable", `${action}: unknown host.`),
       );
     }
     return new Promise((resolve, reject) => {
       let over = false;
       const deadline: Timer = this.#clock.after(timeoutMs, () => {
         over = true;
-        reject(new NetworkError("Timeout", `${action}: no answer within ${timeoutMs} ms.`));
+        reject(new NetworkError("Timeout", `${action}: timed out after ${timeoutMs} ms.`));
       });
       const answer = (act: () => void) => {
         // A cut loses the SYN or its answer. Then the caller's deadline ends the attempt.
@@ -290,7 +290,7 @@ export class SimNetwork {
           const isDying = !isPlain && this.#clock.nowMs() < (this.#dyingUntilMs.get(to) ?? 0);
           const error = isDying
             ? new NetworkError("Other", `${action}: closed during the TLS handshake.`)
-            : new NetworkError("Refused", `${action}: refused, nothing listens there.`);
+            : new NetworkError("Refused", `${action}: connection refused.`);
           return answer(() => reject(error));
         }
         if (!isPlain && this.#frozen.get(to)?.push(arrive)) return;
@@ -464,7 +464,7 @@ class SimConnection implements Connection, DirectConnection {
   write(bytes: Uint8Array): Promise<void> {
     if (this.closed) {
       return Promise.reject(
-        new NetworkError("Other", `Connection with ${this.remote} broke: it is closed.`),
+        new NetworkError("Other", `Connection with ${this.remote} failed: it is closed.`),
       );
     }
     return this.#pipes.out.write(bytes);

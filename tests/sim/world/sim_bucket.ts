@@ -15,7 +15,7 @@ import {
   type ObjectRange,
   type ObjectStore,
   ObjectStoreError,
-  placeOf,
+  resolveRange,
   sleep,
 } from "../../../world/mod.ts";
 import { SeededRandom } from "./random.ts";
@@ -222,7 +222,7 @@ export class SimBucket {
 
   #read(name: string, range: ObjectRange): { bytes: Uint8Array; lengthBytes: number } {
     const bytes = this.#readable(name), lengthBytes = bytes.length;
-    const { start, end } = placeOf(range, { name, lengthBytes });
+    const { start, end } = resolveRange(range, { name, lengthBytes });
     return { bytes: bytes.slice(start, end), lengthBytes };
   }
 

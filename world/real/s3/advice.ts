@@ -1,35 +1,35 @@
 /**
- * What to change after a failed request. Each advice names the setting or the permission.
+ * Advice for the operator after a failed S3 request. Each message names the setting or permission to change.
  *
  * @module
  */
 
 import type { S3Settings } from "./settings.ts";
 
-/** A request that the store has refused. */
-export interface Refusal {
+/** A request that the object store rejected. */
+export interface Rejection {
   status: number;
   /** The error's code and message. Empty if the response has no body. */
   reason: string;
   method: string;
-  /** Empty: the bucket itself. */
+  /** Empty for a request to the bucket itself. */
   key: string;
   query?: Record<string, string>;
 }
 
-/** Advice by the error's code or message. The first match counts. */
+/** Advice by error code or message. The first match wins. */
 const BY_REASON: readonly (readonly [RegExp, string])[] = [
   [
     /SecondLevelDomainForbidden|PathStyleDomainForbidden|virtual.?host/i,
-    "The store needs the bucket's name in the host name. Set WALRUS_S3_ADDRESSING_STYLE=virtual",
+    "The object store requires virtual-hosted-style requests. Set WALRUS_S3_ADDRESSING_STYLE=virtual",
   ],
   [
     /\bKMS/i,
     "Check WALRUS_S3_ENCRYPTION and WALRUS_S3_KMS_KEY_ID, and allow kms:GenerateDataKey and kms:Decrypt for the key",
   ],
-  [/encrypt/i, "Set WALRUS_S3_ENCRYPTION to what the store needs: none, AES256 or aws:kms"],
-  [/BadDigest/, "The data changed on its way. Check the network and any proxy"],
-  [/checksum|md5/i, "Set WALRUS_S3_CHECKSUM to what the store accepts: crc32c, md5 or none"],
+  [/encrypt/i, "Set WALRUS_S3_ENCRYPTION as the object store requires: none, AES256 or aws:kms"],
+  [/BadDigest/, "The data was corrupted in transit. Check the network and any proxy"],
+  [/checksum|md5/i, "Set WALRUS_S3_CHECKSUM to a supported algorithm: crc32c, md5 or none"],
   [/if-none-match|conditional/i, "Set WALRUS_S3_CONDITIONAL_WRITES=off"],
   [/InvalidAccessKeyId|SignatureDoesNotMatch/, "Check the access key and the secret access key"],
   [/ExpiredToken|InvalidToken/, "Renew the credentials, or check AWS_SESSION_TOKEN"],
@@ -37,60 +37,60 @@ const BY_REASON: readonly (readonly [RegExp, string])[] = [
   [/Quota|StorageFull/i, "The bucket is full. Raise its quota, or lower backup.retention.ms"],
 ];
 
-const PROXY_ADVICE = "Check HTTP_PROXY and HTTPS_PROXY, or add the store's host to NO_PROXY";
+const PROXY_ADVICE = "Check HTTP_PROXY and HTTPS_PROXY, or add the object store's host to NO_PROXY";
 
-/** Advice for a refused request; `undefined`: the general advice for the error's kind applies. */
-export function adviceForRejection(refusal: Refusal, settings: S3Settings): string | undefined {
-  const { reason, status } = refusal;
+/** Returns advice for a rejected request, or `undefined` if the general advice for the error kind applies. */
+export function adviceForRejection(rejection: Rejection, settings: S3Settings): string | undefined {
+  const { reason, status } = rejection;
   if (status === 412) return undefined;
   const known = BY_REASON.find(([pattern]) => pattern.test(reason));
   if (known !== undefined) return known[1];
   if (status === 413 || /EntityTooLarge/.test(reason)) {
-    return "The store or its proxy must accept request bodies of 16 MiB (nginx: client_max_body_size)";
+    return "The object store and any proxy must accept request bodies of 16 MiB (nginx: client_max_body_size)";
   }
   if (status === 407 || (settings.hasProxy && reason === "" && status >= 403 && status !== 404)) {
     return PROXY_ADVICE;
   }
-  if (status === 403) return adviceForDenial(refusal, settings);
+  if (status === 403) return adviceForDenial(rejection, settings);
   if (/NoSuchBucket/.test(reason) && usesVirtualEndpoint(settings)) {
-    return "Check the bucket's name, or set WALRUS_S3_ADDRESSING_STYLE=path";
+    return "Check the bucket name, or set WALRUS_S3_ADDRESSING_STYLE=path";
   }
   if (status === 400 || status === 405 || status === 501) {
-    return "The store doesn't support this request. Check AWS_ENDPOINT_URL_S3, then try " +
+    return "The object store does not support this request. Check AWS_ENDPOINT_URL_S3, then try " +
       "WALRUS_S3_CHECKSUM=md5 and WALRUS_S3_CONDITIONAL_WRITES=off";
   }
 }
 
-/** Advice for a request that got no response. `reason` is the runtime's message. */
+/** Returns advice for a request that got no response. `reason` is the runtime's error message. */
 export function adviceForConnection(reason: string, settings: S3Settings): string | undefined {
   const isWrongName = /not valid for name|NotValidForName|altnames/i.test(reason);
   if ((isWrongName || /dns error/.test(reason)) && usesVirtualEndpoint(settings)) {
     return "Check AWS_ENDPOINT_URL_S3, or set WALRUS_S3_ADDRESSING_STYLE=path";
   }
-  if (isWrongName) return "Use a host name in AWS_ENDPOINT_URL_S3 that the certificate has";
+  if (isWrongName) return "Use a host name in AWS_ENDPOINT_URL_S3 that matches the certificate";
   if (/expired/i.test(reason)) {
-    return "Renew the store's certificate, or correct this machine's clock";
+    return "Renew the object store's certificate, or correct this host's clock";
   }
   if (/certificate/i.test(reason)) {
-    return "Set AWS_CA_BUNDLE to a file with the store's CA, or with its self-signed certificate";
+    return "Set AWS_CA_BUNDLE to a file with the object store's CA certificate or self-signed certificate";
   }
   if (/corrupt message|InvalidContentType/.test(reason)) {
-    return "The store doesn't use TLS on this port. Check the scheme in AWS_ENDPOINT_URL_S3";
+    return "The object store does not use TLS on this port. Check the scheme in AWS_ENDPOINT_URL_S3";
   }
   return settings.hasProxy ? PROXY_ADVICE : undefined;
 }
 
-function adviceForDenial({ key, method, query = {} }: Refusal, settings: S3Settings): string {
+function adviceForDenial({ key, method, query = {} }: Rejection, settings: S3Settings): string {
   if (key === "") return "Allow s3:ListBucket for the bucket";
-  if (method === "GET" || method === "HEAD") return "Allow s3:GetObject for the folder";
+  if (method === "GET" || method === "HEAD") return "Allow s3:GetObject for the prefix";
   if (method === "DELETE") {
-    if ("uploadId" in query) return "Allow s3:AbortMultipartUpload for the folder";
-    return `Allow s3:DeleteObject${"versionId" in query ? "Version" : ""} for the folder`;
+    if ("uploadId" in query) return "Allow s3:AbortMultipartUpload for the prefix";
+    return `Allow s3:DeleteObject${"versionId" in query ? "Version" : ""} for the prefix`;
   }
   const encryption = typeof settings.encryption === "string"
-    ? "If the bucket's policy requires encryption, set WALRUS_S3_ENCRYPTION to AES256 or aws:kms"
-    : "Check that the bucket's policy accepts WALRUS_S3_ENCRYPTION and WALRUS_S3_KMS_KEY_ID";
-  return `Allow s3:PutObject for the folder. ${encryption}`;
+    ? "If the bucket policy requires encryption, set WALRUS_S3_ENCRYPTION to AES256 or aws:kms"
+    : "Check that the bucket policy accepts WALRUS_S3_ENCRYPTION and WALRUS_S3_KMS_KEY_ID";
+  return `Allow s3:PutObject for the prefix. ${encryption}`;
 }
 
 function usesVirtualEndpoint({ addressingStyle, endpoint }: S3Settings): boolean {

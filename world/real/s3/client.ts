@@ -1,5 +1,5 @@
 /**
- * Sends requests to one bucket of S3: finds its address, signs, and repeats what may work the next time.
+ * The low-level client for one S3 bucket. It resolves the endpoint, signs requests and retries transient failures.
  *
  * @module
  */
@@ -17,19 +17,19 @@ import { type Environment, readSettings, type S3Settings } from "./settings.ts";
 import { CHUNK_BYTES, reasonOf, Transport } from "./transport.ts";
 import { textIn } from "./xml.ts";
 
-/** Between the attempts of one request. */
+/** Backoff between the attempts of one request. */
 const BACKOFF = new Backoff({ minMs: 300, maxMs: 2000 });
 const RETRIES_MAX = 3;
-/** No attempt begins later than this after the first, milliseconds. */
+/** Time after the first attempt beyond which a request is not retried, in milliseconds. */
 const ATTEMPTS_MS_MAX = 40_000;
-/** A request fails after so long without progress, milliseconds. */
+/** A request times out after this time without progress, in milliseconds. */
 const STALLED_MS = 15_000;
-/** What the system has taken of a body may need so much longer to arrive, on a slow line. */
+/** Additional time for a body in the kernel's send buffer to drain over a slow link, in milliseconds. */
 const DRAIN_MS = 45_000;
-/** If the server's clock differs by more, requests are signed with its time. S3 accepts 15 minutes. Milliseconds. */
+/** Clock skew (ms) above which requests are signed with the server's time. S3 tolerates 15 minutes. */
 const SKEW_MS_MAX = 60_000;
-/** Errors that pass, besides those with the status 429 or 5xx. */
-const PASSING_CODES: readonly string[] = [
+/** Transient error codes, in addition to status 429 and 5xx. */
+const TRANSIENT_CODES: readonly string[] = [
   "BadDigest",
   "ConditionalRequestConflict",
   "IncompleteBody",
@@ -52,36 +52,36 @@ const KINDS: Readonly<Record<string, ObjectStoreErrorKind>> = {
 /** See {@link S3Client.send}. */
 export interface S3Request {
   method: "GET" | "HEAD" | "PUT" | "POST" | "DELETE";
-  /** Empty: the bucket itself. */
+  /** Empty for a request to the bucket itself. */
   key: string;
   query?: Record<string, string>;
   headers?: Record<string, string>;
   body?: Uint8Array;
-  /** More time for the server's work, milliseconds. */
+  /** Additional timeout for server-side processing, in milliseconds. */
   workMs?: number;
   /** Size limit for an object in the response, in bytes. Other responses have the limits of `response_body.ts`. */
   bytesMax?: number;
 }
 
-/** A whole answer. */
-export interface S3Answer {
+/** A fully read response. */
+export interface S3Response {
   status: number;
   headers: Headers;
   bytes: Uint8Array;
 }
 
-/** The server has refused a request. */
+/** An error response from the object store. */
 export class S3Error extends ObjectStoreError {
   readonly status: number;
-  /** Empty if the answer has no body, like that to HEAD. */
+  /** The S3 error code. Empty if the response has no body, as for HEAD. */
   readonly code: string;
-  /** The code and the store's message. */
+  /** The error code and the server's message. */
   readonly reason: string;
   readonly headers: Headers;
 
   constructor(
     what: string,
-    { headers, status, xml }: S3Answer & { xml: string },
+    { headers, status, xml }: S3Response & { xml: string },
     { request, settings }: { request: S3Request; settings: S3Settings },
   ) {
     const code = textIn(xml, "Code");
@@ -98,7 +98,7 @@ export class S3Error extends ObjectStoreError {
   }
 }
 
-/** What a client needs besides the bucket's name. */
+/** Dependencies of {@link S3Client}. */
 export interface S3ClientParts {
   environment: Environment;
   clock: Clock;
@@ -106,19 +106,19 @@ export interface S3ClientParts {
 
 interface Route {
   settings: S3Settings;
-  /** From the settings, until the store names another. */
+  /** The configured region, until the server reports another. */
   region: string;
   transport: Transport;
   credentials: CredentialSource;
 }
 
-/** One for each bucket. */
+/** Owns the settings, credentials and connections for one bucket. `S3Store` and its helpers send requests with it. */
 export class S3Client {
   readonly #random = new RealRandom();
   readonly #bucket: string;
   readonly #parts: S3ClientParts;
   #route: Promise<Route> | null = null;
-  /** The server's clock minus this machine's, if that is much. */
+  /** The server's clock minus the local one. Updated only if the skew exceeds `SKEW_MS_MAX`. */
   #skewMs = 0;
 
   constructor(bucket: string, parts: S3ClientParts) {
@@ -126,13 +126,13 @@ export class S3Client {
     this.#parts = parts;
   }
 
-  /** The settings are read once. @throws {ObjectStoreError} if one is invalid. */
+  /** Returns the settings, which are read only once. @throws {ObjectStoreError} if one is invalid. */
   async settings(): Promise<S3Settings> {
     return (await (this.#route ??= this.#findRoute())).settings;
   }
 
-  /** Returns an answer that is no error. @throws {S3Error | ObjectStoreError} */
-  async send(request: S3Request): Promise<S3Answer> {
+  /** Sends a request with retries, and returns a successful response. @throws {S3Error | ObjectStoreError} */
+  async send(request: S3Request): Promise<S3Response> {
     const { clock } = this.#parts;
     const what = `${request.method} s3://${this.#bucket}/${request.key}`;
     const route = await (this.#route ??= this.#findRoute());
@@ -142,11 +142,11 @@ export class S3Client {
       const signed = { credentials, region: route.region, skewMs: this.#skewMs };
       let failure: ObjectStoreError;
       try {
-        const answer = await this.#exchange(request, { route, credentials });
-        const xml = errorIn(answer, request);
-        this.#learnFrom(answer, { route, xml });
-        if (xml === null) return answer;
-        failure = new S3Error(what, { ...answer, xml }, { request, settings: route.settings });
+        const response = await this.#exchange(request, { route, credentials });
+        const xml = errorIn(response, request);
+        this.#learnFrom(response, { route, xml });
+        if (xml === null) return response;
+        failure = new S3Error(what, { ...response, xml }, { request, settings: route.settings });
       } catch (error) {
         if (error instanceof ObjectStoreError) {
           throw new ObjectStoreError(error.kind, `${what}: ${error.message}`);
@@ -156,10 +156,10 @@ export class S3Client {
         failure = new ObjectStoreError("unavailable", `${what}: ${host}: ${reason}`, { advice });
       }
       if (attempt === RETRIES_MAX || clock.nowMs() > endMs) throw failure;
-      const mayPass = isPassing(failure) || signed.region !== route.region ||
+      const isRetriable = isTransient(failure) || signed.region !== route.region ||
         signed.skewMs !== this.#skewMs ||
         (failure.kind === "denied" && await route.credentials.replace(credentials));
-      if (!mayPass) throw failure;
+      if (!isRetriable) throw failure;
       await sleep(clock, BACKOFF.delayMs(attempt + 1, this.#random));
     }
   }
@@ -190,7 +190,7 @@ export class S3Client {
     const bucket = this.#bucket, { addressingStyle, endpoint } = settings;
     const origin = endpoint ??
       `https://s3.${region}.amazonaws.com${region.startsWith("cn-") ? ".cn" : ""}`;
-    // AWS' certificate doesn't cover names with dots.
+    // AWS's wildcard certificate does not cover bucket names with dots.
     const isVirtual = addressingStyle === "auto"
       ? endpoint === undefined && /^[a-z\d-]+$/.test(bucket)
       : addressingStyle === "virtual";
@@ -202,7 +202,7 @@ export class S3Client {
   async #exchange(
     request: S3Request,
     { credentials, route }: { route: Route; credentials: Credentials },
-  ): Promise<S3Answer> {
+  ): Promise<S3Response> {
     const { body, headers = {}, method, workMs = 0 } = request;
     const { clock } = this.#parts;
     const signed = await new AwsV4Signer({
@@ -219,7 +219,7 @@ export class S3Client {
     let limit: Timer | undefined;
     const allow = (moreMs: number) => {
       if (abort.signal.aborted) return;
-      const text = `no answer within ${(STALLED_MS + moreMs) / 1000} s`;
+      const text = `no response within ${(STALLED_MS + moreMs) / 1000} s`;
       limit?.cancel();
       limit = clock.after(STALLED_MS + moreMs, () => abort.abort(new Error(text)));
     };
@@ -237,12 +237,12 @@ export class S3Client {
       return { status: response.status, headers: response.headers, bytes };
     } finally {
       limit?.cancel();
-      abort.abort(); // the server may have answered before it had the whole body
+      abort.abort(); // the server may have responded before it received the entire body
     }
   }
 
-  /** A server that refuses a request for its time or region tells the right ones. */
-  #learnFrom({ headers }: S3Answer, { route, xml }: { route: Route; xml: string | null }): void {
+  /** Adopts the server's time and region from an error response, in case a mismatch caused the error. */
+  #learnFrom({ headers }: S3Response, { route, xml }: { route: Route; xml: string | null }): void {
     if (xml === null) return;
     const aheadMs = Date.parse(headers.get("date") ?? "") - this.#serverMs();
     if (Math.abs(aheadMs) > SKEW_MS_MAX) this.#skewMs += aheadMs;
@@ -251,23 +251,23 @@ export class S3Client {
   }
 }
 
-/** A key as it is in a path. */
+/** Percent-encodes a key for a URL path. */
 export function encodeKey(key: string): string {
   return key.split("/").map(encodeURIComponent).join("/");
 }
 
-/** The body of an error; `null`: it is none. ⛔ Copies and the end of an upload in parts can fail with the status 200. */
-function errorIn({ bytes, status }: S3Answer, { method }: S3Request): string | null {
+/** Returns the error body, or `null` on success. ⛔ CopyObject and CompleteMultipartUpload can fail with status 200. */
+function errorIn({ bytes, status }: S3Response, { method }: S3Request): string | null {
   const isGood = status >= 200 && status < 300;
   if (isGood && method === "GET") return null;
   const xml = new TextDecoder().decode(bytes);
-  // The result of DeleteObjects has an `Error` for each key that has failed.
+  // A DeleteObjects result has an `Error` element for each failed key.
   return isGood && (!/<Error[\s>]/.test(xml) || /<DeleteResult[\s>]/.test(xml)) ? null : xml;
 }
 
 /** Whether a retry may succeed. */
-export function isPassing(error: ObjectStoreError): boolean {
+export function isTransient(error: ObjectStoreError): boolean {
   if (!(error instanceof S3Error)) return true;
   const { code, status } = error;
-  return status === 429 || (status >= 500 && status !== 501) || PASSING_CODES.includes(code);
+  return status === 429 || (status >= 500 && status !== 501) || TRANSIENT_CODES.includes(code);
 }

@@ -1,9 +1,9 @@
 /**
- * Credentials from AWS' own library, which finds, caches and refreshes them. This file adds what a server needs: a timeout,
- * a backoff after a failure, a new lookup after the store has refused them, and errors without secrets.
+ * Credentials from the AWS SDK, which resolves, caches and refreshes them. This file adds a timeout, a backoff after
+ * failures, a new lookup after the object store rejects the credentials, and error messages without secrets.
  *
- * The library asks the instance metadata service and a container's agent directly, without `HTTP_PROXY`. Its requests to
- * STS and SSO use our `Transport`.
+ * The SDK calls the instance metadata service and the container agent directly, without `HTTP_PROXY`. Its requests to
+ * STS and SSO go through `Transport`.
  *
  * @module
  */
@@ -17,34 +17,34 @@ import { reasonOf, type Transport } from "./transport.ts";
 
 /** Minimum time between a failed lookup and the next one, in milliseconds. */
 const BACKOFF_MS = 5000;
-/** Minimum time between two lookups after refused requests, in milliseconds. */
+/** Minimum interval between lookups that rejected requests trigger, in milliseconds. */
 const REPLACE_MS = 60_000;
 const LOOKUP_TIMEOUT_MS = 30_000;
 const REQUEST_TIMEOUT_MS = 8000;
-/** The library can't cancel a `credential_process`. This bounds the processes that hang. */
+/** Maximum number of hung lookups. The SDK cannot cancel a `credential_process`, so they would accumulate. */
 const HUNG_LOOKUPS_MAX = 8;
 const NO_SOURCE_ADVICE =
-  "Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, or give the machine a role";
+  "Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, set AWS_PROFILE, or attach an IAM role to the host";
 
-/** What signs a request. */
+/** The credentials that sign a request. */
 export interface Credentials {
   accessKeyId: string;
   secretAccessKey: string;
   sessionToken?: string;
 }
 
-/** What a {@link CredentialSource} needs. */
+/** Dependencies of {@link CredentialSource}. */
 export interface CredentialSourceParts {
   environment: Environment;
   clock: Pick<Clock, "nowMs" | "after">;
   transport: Transport;
-  /** For STS. */
+  /** The region for STS. */
   region: string;
 }
 
 type Provider = () => Promise<Credentials>;
 
-/** Owns the library's provider for one `S3Client`. */
+/** Owns the SDK's credential provider for one `S3Client`. */
 export class CredentialSource {
   readonly #parts: CredentialSourceParts;
   #provider: Provider | null = null;
@@ -61,13 +61,13 @@ export class CredentialSource {
   /** Returns valid credentials. @throws {ObjectStoreError} `denied` */
   async get(): Promise<Credentials> {
     const { clock, environment } = this.#parts;
-    // As in AWS' command line, these win over AWS_PROFILE. They need no library.
+    // As in the AWS CLI, these take precedence over AWS_PROFILE. They do not need the SDK.
     const accessKeyId = environment("AWS_ACCESS_KEY_ID");
     if (accessKeyId) {
       const secretAccessKey = environment("AWS_SECRET_ACCESS_KEY");
       const sessionToken = environment("AWS_SESSION_TOKEN") ?? "";
       if (secretAccessKey) return validated({ accessKeyId, secretAccessKey, sessionToken });
-      throw denied("AWS_ACCESS_KEY_ID is set alone", "Set AWS_SECRET_ACCESS_KEY, too");
+      throw denied("AWS_ACCESS_KEY_ID is set without a secret key", "Set AWS_SECRET_ACCESS_KEY");
     }
     if (this.#failure !== null && clock.nowMs() < this.#failure.endMs) throw this.#failure.error;
     return await (this.#lookup ??= this.#ask(this.#provider).catch((error) => {
@@ -77,25 +77,28 @@ export class CredentialSource {
     }).finally(() => this.#lookup = null));
   }
 
-  /** The store has refused these credentials. Returns whether there are others by now, as after a key rotation. */
-  async replace(refused: Credentials): Promise<boolean> {
+  /** Handles rejected credentials. Returns whether different ones are now available, as after a key rotation. */
+  async replace(rejected: Credentials): Promise<boolean> {
     const { clock, environment } = this.#parts;
     if (environment("AWS_ACCESS_KEY_ID")) return false;
-    // Usually a permission is missing, and new credentials don't help.
+    // Limit the lookups, because the usual cause is a missing permission that new credentials do not fix.
     if (clock.nowMs() >= this.#replacement.startMs + REPLACE_MS) {
       const done = this.#ask(null).then(() => {}, () => {});
       this.#replacement = { done, startMs: clock.nowMs() };
     }
     await this.#replacement.done;
-    const { accessKeyId, secretAccessKey, sessionToken } = await this.get().catch(() => refused);
-    return accessKeyId !== refused.accessKeyId || secretAccessKey !== refused.secretAccessKey ||
-      sessionToken !== refused.sessionToken;
+    const { accessKeyId, secretAccessKey, sessionToken } = await this.get().catch(() => rejected);
+    return accessKeyId !== rejected.accessKeyId || secretAccessKey !== rejected.secretAccessKey ||
+      sessionToken !== rejected.sessionToken;
   }
 
-  /** Asks a provider. Without one it opens a new provider, and keeps that if it works. */
+  /** Queries the given provider. If there is none, creates one and retains it on success. */
   async #ask(known: Provider | null): Promise<Credentials> {
     if (this.#hungLookups >= HUNG_LOOKUPS_MAX) {
-      throw denied(`${HUNG_LOOKUPS_MAX} lookups hang`, "End the processes of credential_process");
+      throw denied(
+        `${HUNG_LOOKUPS_MAX} credential lookups are hung`,
+        "Stop the hung credential_process processes",
+      );
     }
     const provider = known ?? await openProvider(this.#parts);
     const { promise, reject, resolve } = Promise.withResolvers<Credentials>();
@@ -104,7 +107,7 @@ export class CredentialSource {
       this.#hungLookups++;
       lookup.then(() => this.#hungLookups--);
       const text = `the lookup timed out after ${LOOKUP_TIMEOUT_MS / 1000} s`;
-      reject(denied(text, "Check the profile's credential_process, and the network to STS"));
+      reject(denied(text, "Check the profile's credential_process and connectivity to STS"));
     });
     const credentials = validated(await promise.finally(() => timer.cancel()));
     if (known === null) this.#provider = provider;
@@ -116,12 +119,12 @@ async function openProvider(parts: CredentialSourceParts): Promise<Provider> {
   const { environment, region, transport } = parts;
   const profile = await readProfile(environment);
   const isNamed = Boolean(environment("AWS_PROFILE"));
-  // The library would go on to the machine's role, which is another identity.
+  // Otherwise the SDK would fall back to the host's IAM role, which is a different identity.
   if (isNamed && profile.values === null) {
     const advice = `Correct AWS_PROFILE, or add the profile to ${profile.credentialsPath}`;
-    throw denied(`there is no profile ${profile.name}`, advice);
+    throw denied(`profile ${profile.name} was not found`, advice);
   }
-  // A container's user may have no home directory, and the library then fails. The change is local to this worker.
+  // The SDK fails without a home directory, which a container user may lack. The change is local to this worker.
   if (!process.env.HOME) process.env = { ...process.env, HOME: "/" };
   const { defaultProvider } = await import("@aws-sdk/credential-provider-node");
   const requestHandler = { handle: (request: SdkRequest) => sendForSdk(request, transport) };
@@ -132,7 +135,7 @@ async function openProvider(parts: CredentialSourceParts): Promise<Provider> {
     ignoreCache: true,
     clientConfig: { requestHandler },
     parentClientConfig: { region, requestHandler },
-    // Without a logger the library writes to the console, past the node's log.
+    // Without a logger, the SDK writes to the console and bypasses the node's log.
     logger: { debug() {}, info() {}, warn() {}, error() {} },
   });
   return () =>
@@ -141,17 +144,17 @@ async function openProvider(parts: CredentialSourceParts): Promise<Provider> {
     });
 }
 
-/** The library reports only that all sources failed. This names the one that the user has set up. */
+/** Names the configured credential source in the error, because the SDK reports only that all sources failed. */
 function explain(
   error: Error,
   { environment, profile }: { environment: Environment; profile: Profile },
 ): ObjectStoreError {
   const isGeneral = /^Could not load credentials from any providers/.test(error.message);
-  // These errors quote a command line, or a response with secrets.
+  // These errors may quote secrets from a command line or a response.
   const quotesSecrets = error instanceof SyntaxError || /^Command failed/.test(error.message);
   const detail = isGeneral || quotesSecrets ? "" : `: ${reasonOf(error).split("\n")[0]}`;
   if (profile.values?.credential_process) {
-    const advice = "Run it as the user who runs Walrus. It must print JSON with Version 1";
+    const advice = "Test it as the user that runs Walrus. It must print JSON with Version 1";
     return denied(`credential_process of profile ${profile.name} failed${detail}`, advice);
   }
   if (Object.keys(profile.values ?? {}).some((key) => /^(aws_|role_arn|sso_)/.test(key))) {
@@ -163,17 +166,17 @@ function explain(
     "AWS_CONTAINER_CREDENTIALS_FULL_URI",
   ].find((name) => environment(name));
   if (variable === undefined) return denied(`none were found${detail}`, NO_SOURCE_ADVICE);
-  return denied(`the lookup by ${variable} failed${detail}`, "Check the role, and its token file");
+  return denied(`the lookup via ${variable} failed${detail}`, "Check the role and its token file");
 }
 
-/** A mounted secret often ends with a line feed. */
+/** Trims and validates credentials. A mounted secret often ends with a line feed. */
 function validated(found: Credentials): Credentials {
   const accessKeyId = found.accessKeyId.trim(), sessionToken = found.sessionToken?.trim();
-  // The runtime's error about an invalid header would quote it.
+  // Validate here, because the runtime's error for an invalid header would quote the value.
   if (/[^ -~]/.test(`${accessKeyId}${sessionToken}`)) {
     const text =
-      "the access key or the session token has a line break or another invalid character";
-    throw denied(text, "Write each on one line");
+      "the access key or session token contains a line break or another invalid character";
+    throw denied(text, "Put each value on a single line");
   }
   const secretAccessKey = found.secretAccessKey.trim();
   return { accessKeyId, secretAccessKey, ...(sessionToken && { sessionToken }) };
@@ -183,7 +186,7 @@ function denied(text: string, advice: string): ObjectStoreError {
   return new ObjectStoreError("denied", `no credentials: ${text}`, { advice });
 }
 
-/** The fields of the library's `HttpRequest` that its STS and SSO clients set. */
+/** The fields of the SDK's `HttpRequest` that its STS and SSO clients set. */
 interface SdkRequest {
   protocol: string;
   hostname: string;

@@ -16,7 +16,7 @@ const json = (id: string) =>
     Expiration: END,
   });
 
-/** Responds like STS, a container's agent and the instance metadata service. The key's id says what was asked. */
+/** Emulates STS, the container agent and the instance metadata service. The key id identifies the request. */
 async function respond(request: Request): Promise<Response> {
   const { headers, method } = request;
   const path = new URL(request.url).pathname;
@@ -37,7 +37,7 @@ async function respond(request: Request): Promise<Response> {
   return new Response(path.endsWith("credentials/") ? "instance" : json(path.split("/").at(-1)!));
 }
 
-/** The library reads the variables of the process, so each lookup with other variables runs in this child. */
+/** The SDK reads the process environment, so each lookup with different variables runs in this child process. */
 const CHILD = `
 import os from "node:os";
 os.homedir = () => null; // as for a user id that /etc/passwd lacks
@@ -96,12 +96,12 @@ Deno.test("CredentialSource finds each source, and uses the proxy only for STS",
       ["role by tool", { AWS_PROFILE: "role" }],
       ["key", { AWS_ACCESS_KEY_ID: "key\n", AWS_SECRET_ACCESS_KEY: "s", AWS_PROFILE: "tool" }],
       ["no credentials: none were found", noInstance],
-      ["no credentials: there is no profile typo", { AWS_PROFILE: "typo" }],
+      ["no credentials: profile typo was not found", { AWS_PROFILE: "typo" }],
       ["no credentials: credential_process of profile broken failed", {
         ...noInstance,
         AWS_PROFILE: "broken",
       }],
-      ["no credentials: the lookup by AWS_CONTAINER_CREDENTIALS_FULL_URI failed", {
+      ["no credentials: the lookup via AWS_CONTAINER_CREDENTIALS_FULL_URI failed", {
         AWS_CONTAINER_CREDENTIALS_FULL_URI: `${url}/broken`,
       }],
     ];
@@ -133,7 +133,7 @@ function sourceOf(variables: Record<string, string>, clock = new SimClock()) {
   return Object.assign(source, { [Symbol.dispose]: () => transport.close() });
 }
 
-Deno.test("CredentialSource looks again after a failure, and after a refusal", () =>
+Deno.test("CredentialSource repeats the lookup after a failure or a rejection", () =>
   inFolder(async (folder) => {
     let nowMs = 0;
     const clock = Object.assign(new SimClock(), { nowMs: () => nowMs }), path = `${folder}/keys`;
@@ -156,7 +156,7 @@ Deno.test("CredentialSource looks again after a failure, and after a refusal", (
     assert.equal((await source.get()).accessKeyId, "second", "a failed lookup keeps the old keys");
   }));
 
-Deno.test("CredentialSource gives up a credential_process that hangs", () =>
+Deno.test("CredentialSource times out a hung credential_process", () =>
   inFolder(async (folder) => {
     await Deno.writeTextFile(`${folder}/config`, "[profile p]\ncredential_process = read line\n");
     const clock = new SimClock();
@@ -168,7 +168,7 @@ Deno.test("CredentialSource gives up a credential_process that hangs", () =>
     await assert.rejects(source.get(), { kind: "denied", message: /timed out/ });
   }));
 
-Deno.test("CredentialSource doesn't quote a session token that no header can hold", async () => {
+Deno.test("CredentialSource does not leak a session token that is invalid in a header", async () => {
   const keys = { AWS_ACCESS_KEY_ID: "id", AWS_SECRET_ACCESS_KEY: "s" };
   using source = sourceOf({ ...keys, AWS_SESSION_TOKEN: "hunter2\nmore" });
   await assert.rejects(

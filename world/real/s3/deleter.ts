@@ -1,8 +1,8 @@
 /**
- * Deletes objects of S3, many with one DeleteObjects request.
+ * Deletes S3 objects in batches with DeleteObjects.
  *
- * That request has a result for each key. A key that it doesn't confirm is deleted with a request of its own, which has
- * retries and an exact error. So a store without DeleteObjects works, too.
+ * The response has a result for each key. Any key that it does not confirm is deleted with a separate request, which
+ * has retries and a precise error. The same fallback supports object stores without DeleteObjects.
  *
  * @module
  */
@@ -14,15 +14,15 @@ import {
   type ObjectStoreError,
   type StoreFinding,
 } from "../../object_store.ts";
-import { isPassing, type S3Client } from "./client.ts";
+import { isTransient, type S3Client } from "./client.ts";
 import { elementsIn, escapeXml, textIn } from "./xml.ts";
 
-/** Maximum number of requests in flight for single keys. */
+/** Maximum number of single-key requests in flight. */
 const REQUESTS_MAX = 16;
-/** The time that a server gets for DeleteObjects, in milliseconds. */
+/** Additional timeout for DeleteObjects, in milliseconds. */
 const BATCH_MS = 60_000;
-/** After a refusal DeleteObjects isn't tried for this time, in milliseconds. */
-const REFUSED_MS = 3_600_000;
+/** Time for which DeleteObjects is not retried after it was rejected, in milliseconds. */
+const REJECTION_BACKOFF_MS = 3_600_000;
 
 /** One key, or one version of it. */
 export interface DeleteTarget {
@@ -30,11 +30,11 @@ export interface DeleteTarget {
   readonly versionId?: string;
 }
 
-/** Owns what is detected about DeleteObjects at one store. `S3Store` sends all its deletions through it. */
+/** Tracks whether the object store supports DeleteObjects. `S3Store` sends all deletions through it. */
 export class Deleter {
   readonly #client: S3Client;
   readonly #clock: Pick<Clock, "nowMs">;
-  #refusedMs = -Infinity;
+  #rejectedMs = -Infinity;
 
   constructor(client: S3Client, clock: Pick<Clock, "nowMs">) {
     this.#client = client;
@@ -44,21 +44,22 @@ export class Deleter {
   /** See `ObjectStore.deleteMany`. */
   async deleteMany(keys: readonly string[]): Promise<void> {
     let left = keys;
-    if (keys.length > 1 && this.#clock.nowMs() - this.#refusedMs >= REFUSED_MS) {
+    if (keys.length > 1 && this.#clock.nowMs() - this.#rejectedMs >= REJECTION_BACKOFF_MS) {
       try {
         const deleted = await this.#sendBatch(keys);
-        // ⛔ The status 200 says nothing about a key. The sweep deletes segments only after the restore points that name them.
+        // ⛔ Status 200 does not confirm any key. Garbage collection may delete a segment only after the restore points
+        // that refer to it.
         left = keys.filter((key) => !deleted.has(key));
       } catch (error) {
-        // A store that is overloaded must not get a thousand requests instead of one.
-        if (isPassing(error as ObjectStoreError)) throw error;
-        this.#refusedMs = this.#clock.nowMs();
+        // Do not fall back to a thousand requests if the object store is overloaded.
+        if (isTransient(error as ObjectStoreError)) throw error;
+        this.#rejectedMs = this.#clock.nowMs();
       }
     }
     await this.deleteEach(left.map((key) => ({ key })));
   }
 
-  /** Sends one request for each target. After a failure it sends no more, and throws when the others have ended. */
+  /** Sends one request per target. After a failure it sends no more, and throws once those in flight have finished. */
   async deleteEach(targets: readonly DeleteTarget[]): Promise<void> {
     for (let at = 0; at < targets.length; at += REQUESTS_MAX) {
       const results = await Promise.allSettled(
@@ -74,27 +75,27 @@ export class Deleter {
     }
   }
 
-  /** Reports whether DeleteObjects works. It writes and deletes `key`. */
+  /** Checks whether DeleteObjects works, by writing and deleting `key`. */
   async review(key: string, write: () => Promise<void>): Promise<StoreFinding> {
-    const text = "delete many objects with one request";
-    let reason = "the response doesn't confirm the deletion";
+    const text = "delete multiple objects in one request";
+    let reason = "the response did not confirm the deletion";
     try {
       await write();
       if ((await this.#sendBatch([key])).has(key)) return { status: "ok", text };
     } catch (error) {
       reason = (error as Error).message;
     }
-    await this.deleteEach([{ key }]).catch(() => {}); // Another check reports that.
+    await this.deleteEach([{ key }]).catch(() => {}); // another check reports this failure
     const advice =
-      "Allow DeleteObjects if the store has it. Without it the sweep sends a request for each object";
+      "Allow DeleteObjects if the object store supports it. Otherwise garbage collection sends one request per object";
     return { status: "warn", text: `${text}: ${reason}`, advice };
   }
 
-  /** Returns the keys that the store has confirmed. */
+  /** Sends DeleteObjects, and returns the keys that the response confirms. */
   async #sendBatch(keys: readonly string[]): Promise<Set<string>> {
     const objects = keys.map((key) => `<Object><Key>${escapeXml(key)}</Key></Object>`);
     const body = new TextEncoder().encode(`<Delete>${objects.join("")}</Delete>`);
-    // S3 requires a checksum here, whatever WALRUS_S3_CHECKSUM says. Older stores know only this one.
+    // S3 requires a checksum here, regardless of WALRUS_S3_CHECKSUM. Older object stores support only MD5.
     const md5 = createHash("md5").update(body).digest("base64");
     const { bytes } = await this.#client.send({
       method: "POST",

@@ -1,26 +1,26 @@
 /**
- * Which optional headers requests have. A setting decides, unless it is `auto`. Then a refused request is repeated with
- * other headers, and the change is kept only if the store accepts it.
+ * Detects which optional request headers the object store supports. An explicit setting takes precedence. With `auto`,
+ * a rejected request is retried with a fallback, which is adopted only if the retry succeeds.
  *
- * | feature            | first              | after a refusal                                             |
- * | ------------------ | ------------------ | ----------------------------------------------------------- |
- * | checksum           | CRC-32C            | `Content-MD5`, which costs 2 s of processor time for a GiB  |
- * | conditional writes | `If-None-Match: *` | a HEAD before the write                                     |
- * | encryption         | no header          | a header that names the bucket's default encryption         |
- * | checksums in HEAD  | asked for          | not asked for                                               |
+ * | feature            | default            | fallback                                            |
+ * | ------------------ | ------------------ | --------------------------------------------------- |
+ * | checksum           | CRC-32C            | `Content-MD5`, which costs 2 s of CPU time per GiB  |
+ * | conditional writes | `If-None-Match: *` | a HEAD before the write                             |
+ * | encryption         | no header          | a header that names the bucket's default encryption |
+ * | checksums in HEAD  | requested          | not requested                                       |
  *
  * @module
  */
 
 import type { Clock } from "../../clock.ts";
 import { isObjectStoreError } from "../../object_store.ts";
-import { type S3Answer, type S3Client, S3Error, type S3Request } from "./client.ts";
+import { type S3Response, type S3Client, S3Error, type S3Request } from "./client.ts";
 import type { Encryption } from "./settings.ts";
 import { textIn } from "./xml.ts";
 
-/** A detected encryption is detected again after this time, since the bucket's default can change. Milliseconds. */
+/** Lifetime of a detected encryption setting, in milliseconds. The bucket's default can change. */
 const ENCRYPTION_MS = 3_600_000;
-/** With these codes a store can refuse a header without naming it. */
+/** Error codes with which an object store may reject a header without naming it. */
 const UNSUPPORTED_CODES: readonly string[] = ["InvalidArgument", "InvalidRequest"];
 
 /** The optional headers of a write. */
@@ -30,13 +30,13 @@ export interface WriteFeatures {
   encryption: Encryption | null;
 }
 
-/** Owns what is detected about one store. `S3Store` and `Uploader` send their writes and HEADs through it. */
+/** Owns the detected features of one object store. `S3Store` and `Uploader` send their writes and HEADs through it. */
 export class StoreFeatures {
   readonly #client: S3Client;
   readonly #clock: Pick<Clock, "nowMs">;
-  #refusesCrc = false;
-  #refusesChecksumMode = false;
-  #refusesConditions = false;
+  #rejectsCrc = false;
+  #rejectsChecksumMode = false;
+  #rejectsConditions = false;
   #required: { encryption: Encryption; endMs: number } | null = null;
 
   constructor(client: S3Client, clock: Pick<Clock, "nowMs">) {
@@ -44,15 +44,15 @@ export class StoreFeatures {
     this.#clock = clock;
   }
 
-  /** What the next write uses. */
+  /** Returns the features for the next write. */
   async current(): Promise<WriteFeatures> {
     const { checksum, conditionalWrites, encryption } = await this.#client.settings();
     if (this.#required !== null && this.#clock.nowMs() >= this.#required.endMs) {
       this.#required = null;
     }
     return {
-      checksum: checksum !== "auto" ? checksum : this.#refusesCrc ? "md5" : "crc32c",
-      hasConditions: conditionalWrites === "auto" && !this.#refusesConditions,
+      checksum: checksum !== "auto" ? checksum : this.#rejectsCrc ? "md5" : "crc32c",
+      hasConditions: conditionalWrites === "auto" && !this.#rejectsConditions,
       encryption: typeof encryption === "string" ? this.#required?.encryption ?? null : encryption,
     };
   }
@@ -60,19 +60,19 @@ export class StoreFeatures {
   /** Sends the write that `make` builds. Each fallback changes one feature, so there are at most four attempts. */
   async write(
     make: (features: WriteFeatures) => S3Request | Promise<S3Request>,
-  ): Promise<S3Answer> {
+  ): Promise<S3Response> {
     const first = await this.current();
     let denial: unknown = null;
     for (let features = first;;) {
       const request = await make(features);
       try {
-        const answer = await this.#client.send(request);
+        const response = await this.#client.send(request);
         this.#keep(features, first);
-        return answer;
+        return response;
       } catch (error) {
         if (!(error instanceof S3Error) || error.kind === "exists") throw error;
         const next = await this.#fallback(error, { features, request });
-        // If the encryption header didn't help, the denial was about something else.
+        // If the encryption header did not help, the original denial had another cause.
         if (next === null) throw denial ?? error;
         if (next.encryption !== features.encryption) denial = error;
         features = next;
@@ -80,47 +80,47 @@ export class StoreFeatures {
     }
   }
 
-  /** A part's checksum is fixed when its upload begins. After a refusal the caller's next upload uses MD5. */
+  /** The checksum algorithm is fixed when a multipart upload starts, so a rejection switches the next one to MD5. */
   onPartFailed(error: unknown): void {
     if (!(error instanceof S3Error) || !isUnsupported(error)) return;
-    if (error.status === 501 || /checksum|md5/i.test(error.reason)) this.#refusesCrc = true;
+    if (error.status === 501 || /checksum|md5/i.test(error.reason)) this.#rejectsCrc = true;
   }
 
-  /** Sends HEAD for an object, and asks for its checksum if the store supports that. */
-  async head(key: string): Promise<S3Answer> {
+  /** Sends HEAD for an object, and requests its checksum if the object store supports that. */
+  async head(key: string): Promise<S3Response> {
     const { readsChecksums } = await this.#client.settings();
     const { checksum } = await this.current();
     const request = { method: "HEAD", key } as const;
-    if (!readsChecksums || checksum !== "crc32c" || this.#refusesChecksumMode) {
+    if (!readsChecksums || checksum !== "crc32c" || this.#rejectsChecksumMode) {
       return await this.#client.send(request);
     }
     try {
       return await this.#client.send({ ...request, headers: { "x-amz-checksum-mode": "ENABLED" } });
     } catch (error) {
-      // The response has no body that could name the header.
+      // A HEAD response has no body that could name the rejected header.
       if (!(error instanceof S3Error) || (error.status !== 400 && error.status !== 501)) {
         throw error;
       }
     }
     try {
-      const answer = await this.#client.send(request);
-      this.#refusesChecksumMode = true;
-      return answer;
+      const response = await this.#client.send(request);
+      this.#rejectsChecksumMode = true;
+      return response;
     } catch (error) {
-      if (error instanceof S3Error && error.status === 404) this.#refusesChecksumMode = true;
+      if (error instanceof S3Error && error.status === 404) this.#rejectsChecksumMode = true;
       throw error;
     }
   }
 
   #keep({ checksum, encryption, hasConditions }: WriteFeatures, first: WriteFeatures): void {
-    if (checksum !== first.checksum) this.#refusesCrc = true;
-    if (hasConditions !== first.hasConditions) this.#refusesConditions = true;
+    if (checksum !== first.checksum) this.#rejectsCrc = true;
+    if (hasConditions !== first.hasConditions) this.#rejectsConditions = true;
     if (encryption !== null && encryption !== first.encryption) {
       this.#required = { encryption, endMs: this.#clock.nowMs() + ENCRYPTION_MS };
     }
   }
 
-  /** The features for another attempt; `null`: none can help. */
+  /** Returns the features for another attempt, or `null` if no fallback applies. */
   async #fallback(
     error: S3Error,
     { features, request }: { features: WriteFeatures; request: S3Request },
@@ -144,8 +144,8 @@ export class StoreFeatures {
   }
 
   /**
-   * ⛔ A header overrides the bucket's default, so a guess could replace a KMS key with weaker encryption. Without the
-   * permission to read the default, the result is `null`, and the user must choose.
+   * ⛔ A header overrides the bucket's default, so guessing could replace a KMS key with weaker encryption. Returns
+   * `null` without permission to read the default, and the operator must then configure the encryption.
    */
   async #defaultEncryption(): Promise<Encryption | null> {
     let xml = "";
@@ -163,7 +163,7 @@ export class StoreFeatures {
   }
 }
 
-/** The headers for PutObject, CreateMultipartUpload and CopyObject. S3 refuses them in other requests. */
+/** Returns the headers for PutObject, CreateMultipartUpload and CopyObject. S3 rejects them in other requests. */
 export function encryptionHeaders({ encryption }: WriteFeatures): Record<string, string> {
   if (encryption === null) return {};
   const { algorithm, kmsKeyId } = encryption;
@@ -173,7 +173,7 @@ export function encryptionHeaders({ encryption }: WriteFeatures): Record<string,
   };
 }
 
-/** Whether the store may have refused a header. `BadDigest` means that it has checked the checksum. */
+/** Whether the error may indicate an unsupported header. `BadDigest` shows that the checksum is supported. */
 function isUnsupported({ code, reason, status }: S3Error): boolean {
   if (status !== 400 || code === "BadDigest") return status === 501;
   return UNSUPPORTED_CODES.includes(code) || /checksum|md5|if-none-match|condition/i.test(reason);

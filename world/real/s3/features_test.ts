@@ -11,7 +11,7 @@ const WHOLE = { bytesMax: 2 ** 20 };
 const SSE = "x-amz-server-side-encryption";
 const SSE_KEY = "x-amz-server-side-encryption-aws-kms-key-id";
 
-/** Its backoff is short, and it can jump ahead. */
+/** A clock that shortens backoffs and can jump ahead. */
 class TestClock extends RealClock {
   aheadMs = 0;
 
@@ -35,7 +35,7 @@ function open(
   return Object.assign(store, { [Symbol.asyncDispose]: () => store.close() });
 }
 
-/** Each kind of request, beginning with a HEAD as a node does. */
+/** Sends each kind of request, starting with a HEAD as a node does. */
 async function useFully(store: S3Store): Promise<void> {
   assert.equal(await store.head("small"), null);
   await store.put("small", ONE, { isCreateOnly: true });
@@ -50,7 +50,7 @@ async function useFully(store: S3Store): Promise<void> {
 
 const hasChecksum = (headers: Headers) =>
   [...headers.keys()].some((name) => name.startsWith("x-amz-checksum"));
-/** As on AWS: the requests that create an object need the header, and the others must lack it. */
+/** As on AWS, requests that create an object require the header, and all others must omit it. */
 const requiresEncryption: Quirk = ({ headers, method, query }) => {
   const creates = query.has("uploads") || (method === "PUT" && !query.has("uploadId"));
   if (creates) return !headers.has(SSE) && s3Refusal(403, "AccessDenied");
@@ -71,7 +71,7 @@ const QUIRKS: Readonly<Record<string, Quirk>> = {
 };
 
 for (const [name, quirk] of Object.entries(QUIRKS)) {
-  Deno.test(`S3Store works without a setting with a store that ${name}`, async () => {
+  Deno.test(`S3Store needs no setting for an object store that ${name}`, async () => {
     await using server = new PlayedS3(quirk);
     await using store = open(server);
     await useFully(store);
@@ -81,7 +81,7 @@ for (const [name, quirk] of Object.entries(QUIRKS)) {
   });
 }
 
-Deno.test("S3Store reports a denied object as missing only if a list lacks it", async () => {
+Deno.test("S3Store reports a denied object as missing only if a listing lacks it", async () => {
   await using server = new PlayedS3(({ key }) => key !== "" && s3Refusal(403, "AccessDenied"));
   server.objects.set("prod/a", ONE).set("prod/bb", ONE);
   await using store = open(server);
@@ -94,7 +94,7 @@ Deno.test("S3Store reports a denied object as missing only if a list lacks it", 
   await assert.rejects(store.get("b", WHOLE), denied);
 });
 
-Deno.test("S3Store lists only what follows `after`, also if the store returns more", async () => {
+Deno.test("S3Store lists only names after `after`, even if the server returns more", async () => {
   await using server = new PlayedS3();
   server.objects.set("prod/a", ONE).set("prod/b", ONE);
   await using store = open(server);
@@ -149,7 +149,7 @@ Deno.test("S3Store sends only the headers that the settings allow", async () => 
   }
 });
 
-Deno.test("S3Store keeps its checksum after a refusal that had another cause", async () => {
+Deno.test("S3Store keeps its checksum algorithm after an unrelated rejection", async () => {
   await using server = new PlayedS3(({ key }) =>
     key === "prod/a" && s3Refusal(400, "InvalidRequest")
   );
@@ -159,7 +159,7 @@ Deno.test("S3Store keeps its checksum after a refusal that had another cause", a
   assert.ok(hasChecksum(server.requests.at(-1)!.headers));
 });
 
-Deno.test("S3Store names the setting or the permission that a refusal is about", async () => {
+Deno.test("S3Store names the setting or permission that caused a rejection", async () => {
   const cases: [Response, RegExp, Record<string, string>?][] = [
     [s3Refusal(403, "SecondLevelDomainForbidden"), /WALRUS_S3_ADDRESSING_STYLE=virtual/],
     [s3Refusal(400, "InvalidRequest", "needs Content-MD5"), /Set WALRUS_S3_CHECKSUM/],
@@ -176,7 +176,7 @@ Deno.test("S3Store names the setting or the permission that a refusal is about",
   }
 });
 
-Deno.test("S3Store puts the bucket into the host name of an endpoint on request", async () => {
+Deno.test("S3Store uses virtual-hosted-style addressing for an endpoint if configured", async () => {
   await using server = new PlayedS3(({ isVirtual }) => !isVirtual && s3Refusal(403, "Forbidden"));
   await using store = open(server, {
     AWS_ENDPOINT_URL_S3: `http://localhost:${server.port}`,
@@ -186,7 +186,7 @@ Deno.test("S3Store puts the bucket into the host name of an endpoint on request"
 });
 
 testThatNeeds("openssl")(
-  "S3Store trusts a self-signed certificate only by AWS_CA_BUNDLE",
+  "S3Store trusts a self-signed certificate only through AWS_CA_BUNDLE",
   () =>
     inFolder(async (folder) => {
       const own = await makeSelfSigned(`${folder}/own`);
@@ -216,7 +216,7 @@ testThatNeeds("openssl")(
     }),
 );
 
-Deno.test("S3Store.review() reports what keeps deleted data", async () => {
+Deno.test("S3Store.review() reports configuration that retains deleted data", async () => {
   await using server = new PlayedS3();
   await using store = open(server);
   const problems = async () =>
@@ -227,7 +227,7 @@ Deno.test("S3Store.review() reports what keeps deleted data", async () => {
   const abort = "<AbortIncompleteMultipartUpload></AbortIncompleteMultipartUpload>";
   const expire = (more = "") =>
     `<NoncurrentVersionExpiration><NoncurrentDays>7</NoncurrentDays>${more}</NoncurrentVersionExpiration>`;
-  assert.match(await problems(), /^warn no lifecycle rule removes the parts[^\n]*$/);
+  assert.match(await problems(), /^warn no lifecycle rule aborts incomplete[^\n]*$/);
 
   server.configuration.versioning = "<Status>Enabled</Status>";
   const keepsOne = expire("<NewerNoncurrentVersions>1</NewerNoncurrentVersions>");
@@ -235,7 +235,7 @@ Deno.test("S3Store.review() reports what keeps deleted data", async () => {
     const useless of ["", rule("logs/", expire()), rule("prod/a", expire()), rule("", keepsOne)]
   ) {
     server.configuration.lifecycle = rule("", abort) + useless;
-    assert.match(await problems(), /^warn versioning keeps deleted data[^\n]*$/);
+    assert.match(await problems(), /^warn versioning retains deleted data[^\n]*$/);
   }
   server.configuration.lifecycle = rule("prod/", abort + expire());
   assert.equal(await problems(), "");
@@ -250,10 +250,10 @@ Deno.test("S3Store.review() reports what keeps deleted data", async () => {
     (key === "" || method === "DELETE") && s3Refusal(403, "AccessDenied");
   assert.match(await problems(), /^warn abort a multipart[^]*not checked: versioning/);
   server.quirk = ({ query }) => query.has("versioning") && s3Refusal(429, "TooManyRequests");
-  await assert.rejects(store.review("scratch"), /429/, "it doesn't say that versioning is off");
+  await assert.rejects(store.review("scratch"), /429/, "it must not report that versioning is off");
 });
 
-Deno.test("S3Store.deleteVersions() deletes nothing outside its folder", async () => {
+Deno.test("S3Store.deleteVersions() deletes nothing outside its prefix", async () => {
   await using server = new PlayedS3(({ method }) => {
     if (method === "DELETE") server.configuration.versions = "";
     return undefined;
@@ -278,7 +278,7 @@ function serverWithObjects(quirk?: Quirk): { server: PlayedS3; names: string[] }
 const countOf = ({ requests }: PlayedS3, wanted: string) =>
   requests.filter(({ method }) => method === wanted).length;
 
-Deno.test("S3Store.deleteMany() sends one request, with a checksum whatever the setting says", async () => {
+Deno.test("S3Store.deleteMany() sends one request, with a checksum regardless of the setting", async () => {
   const { names, server } = serverWithObjects();
   await using _ = server;
   await using store = open(server, { WALRUS_S3_CHECKSUM: "none" });
@@ -301,7 +301,7 @@ Deno.test("S3Store.deleteMany() deletes each key that the response doesn't confi
   await assert.rejects(store.deleteMany(names), { kind: "denied", advice: /s3:DeleteObject/ });
 });
 
-Deno.test("S3Store.deleteMany() works with a store without DeleteObjects, and the review says so", async () => {
+Deno.test("S3Store.deleteMany() works without DeleteObjects, and review() reports that", async () => {
   const { names, server } = serverWithObjects(({ query }) =>
     query.has("delete") && s3Refusal(501, "NotImplemented")
   );
@@ -315,12 +315,12 @@ Deno.test("S3Store.deleteMany() works with a store without DeleteObjects, and th
   await store.deleteMany(names.slice(0, 2));
   assert.equal(countOf(server, "POST"), 2, "it tries again later");
   const finding = (await store.review("scratch")).find(({ text }) =>
-    text.startsWith("delete many")
+    text.startsWith("delete multiple")
   );
   assert.deepEqual([finding?.status, server.objects.size], ["warn", 0]);
 });
 
-Deno.test("S3Store.deleteMany() sends no single requests to a store that is overloaded", async () => {
+Deno.test("S3Store.deleteMany() does not fall back to single requests on an overloaded server", async () => {
   const { names, server } = serverWithObjects(() => s3Refusal(503, "SlowDown"));
   await using _ = server;
   await using store = open(server);

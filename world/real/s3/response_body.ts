@@ -1,6 +1,6 @@
 /**
  * Reads the body of a response, up to a size limit. The server is not trusted: `Content-Length` may be huge or absent,
- * and a compressed body may expand without end.
+ * and a compressed body may expand without bound.
  *
  * @module
  */
@@ -8,23 +8,23 @@
 import { ByteWriter } from "../../bytes.ts";
 import { ObjectStoreError } from "../../object_store.ts";
 
-/** Size limit for a response that isn't an object, in bytes. A list page with 1,000 of the longest names has 1.5 MB. */
+/** Size limit for a response that is not an object, in bytes. A list page of 1,000 maximum-length names is 1.5 MB. */
 const DOCUMENT_BYTES_MAX = 8 * 1024 * 1024;
 /** An error response is truncated to this size, in bytes. */
 const ERROR_BYTES_MAX = 64 * 1024;
-/** A larger body of known length is read into one buffer without a copy, in bytes. */
+/** Size above which a body of known length is read directly into one buffer, in bytes. */
 const IN_PLACE_BYTES_MIN = 256 * 1024;
 
 /** See {@link readResponseBody}. */
 export interface ResponseBodyOptions {
   /** `bytesMax` is set if the request reads an object. */
   request: { bytesMax?: number; headers?: Record<string, string> };
-  /** Called when bytes arrive. A read may take any time while they do: many reads can share a slow link. */
+  /** Called when bytes arrive. A read has no timeout while it progresses, because many reads can share a slow link. */
   onProgress: () => void;
 }
 
 /**
- * Returns the body. The caller aborts the request afterwards, which discards what wasn't read.
+ * Returns the body. The caller aborts the request afterwards, which discards any unread bytes.
  *
  * @throws {ObjectStoreError} `invalid` if an object exceeds `bytesMax`; `unavailable` for another oversized response.
  */
@@ -36,7 +36,7 @@ export async function readResponseBody(
   const { body, headers, ok, status } = response;
   if (body === null) return new Uint8Array(0);
   if (!ok) return await readUntil(body, { bytesMax: ERROR_BYTES_MAX, onProgress });
-  // A server that ignores the range sends the whole object. That works for a small one.
+  // A server that ignores the range sends the entire object, which is acceptable if it is small.
   const ignoresRange = request.headers?.range !== undefined && status !== 206;
   const bytesMax = Math.max(
     request.bytesMax ?? DOCUMENT_BYTES_MAX,
@@ -62,7 +62,7 @@ async function readUntil(
   body: ReadableStream<Uint8Array>,
   { bytesMax, onProgress }: { bytesMax: number; onProgress: () => void },
 ): Promise<Uint8Array> {
-  // The server chooses the size of the chunks. In a list, a chunk of one byte would take some hundred.
+  // Do not collect chunks in an array. The server controls their size, and a 1-byte chunk costs hundreds of bytes.
   const writer = new ByteWriter();
   for await (const chunk of body) {
     onProgress();
@@ -79,9 +79,9 @@ async function readInPlace(
   let memory = new ArrayBuffer(lengthBytes);
   for (let at = 0; at < lengthBytes; onProgress()) {
     const { done, value } = await reader.read(new Uint8Array(memory, at));
-    if (done) throw new Error("the answer was cut");
+    if (done) throw new Error("the response was truncated");
     [memory, at] = [value.buffer, at + value.length];
   }
-  await reader.read(new Uint8Array(1)); // its end frees the connection for the next request
+  await reader.read(new Uint8Array(1)); // reading to the end frees the connection for reuse
   return new Uint8Array(memory);
 }

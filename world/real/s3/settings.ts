@@ -1,6 +1,6 @@
 /**
- * The settings for an S3 store: environment variables first, then the profile in `~/.aws`. A setting has AWS' standard
- * name if there is one. OPERATIONS.md lists them.
+ * S3 settings, read from environment variables first and then from the profile in `~/.aws`. A setting uses the standard
+ * AWS name if there is one. OPERATIONS.md lists them.
  *
  * @module
  */
@@ -12,13 +12,13 @@ import { withoutUrlSecrets } from "../../printable.ts";
 /** Returns the value of an environment variable. */
 export type Environment = (name: string) => string | undefined;
 
-/** One section of AWS' files. A nested key has a dot: `s3.addressing_style`. */
+/** One section of the AWS config files. Nested keys are dotted: `s3.addressing_style`. */
 type Section = Readonly<Record<string, string | undefined>>;
 
 /** The profile that `AWS_PROFILE` selects. */
 export interface Profile {
   name: string;
-  /** `null`: neither file has this profile. */
+  /** `null` if neither file has this profile. */
   values: Section | null;
   /** The `services` section that the profile names. */
   services: Section;
@@ -26,31 +26,31 @@ export interface Profile {
   credentialsPath: string;
 }
 
-/** Server-side encryption, as the request headers name it. */
+/** Server-side encryption, with the values of the request headers. */
 export interface Encryption {
   algorithm: string;
   kmsKeyId?: string | undefined;
 }
 
-/** `auto` means that Walrus detects the value from the store's responses (`features.ts`). */
+/** `auto` means that Walrus detects the value from the object store's responses (`features.ts`). */
 export interface S3Settings {
-  /** Without a trailing slash; `undefined`: AWS itself. */
+  /** The endpoint URL without a trailing slash, or `undefined` for AWS. */
   endpoint: string | undefined;
   region: string;
   addressingStyle: "auto" | "path" | "virtual";
   /** The checksum in write requests. */
   checksum: "auto" | "crc32c" | "md5" | "none";
-  /** Whether HEAD may ask for the stored checksum. */
+  /** Whether HEAD may request the stored checksum. */
   readsChecksums: boolean;
   conditionalWrites: "auto" | "off";
   encryption: "auto" | "none" | Encryption;
   /** Additional trusted certificates, as PEM. */
   caBundle: string | undefined;
-  /** Whether the environment names an HTTP proxy. */
+  /** Whether an HTTP proxy is configured in the environment. */
   hasProxy: boolean;
 }
 
-/** A value, and the name under which the user has set it. */
+/** A value, and the name under which it was configured. */
 interface Setting {
   name: string;
   value: string;
@@ -62,7 +62,7 @@ const PROXY_VARIABLES: readonly string[] = ["HTTP_PROXY", "HTTPS_PROXY", "ALL_PR
 export async function readSettings(environment: Environment): Promise<S3Settings> {
   const profile = await readProfile(environment);
   const find = (...names: string[]) => findSetting(names, { environment, profile });
-  // An invalid STS endpoint would reach the credential library, whose errors quote it.
+  // Validate the STS endpoint here, because the SDK's errors would quote it unredacted.
   endpointOf(find("AWS_ENDPOINT_URL_STS"));
   const ignoresEndpoints = /^true$/i.test(
     find("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "ignore_configured_endpoint_urls")?.value ?? "",
@@ -77,13 +77,13 @@ export async function readSettings(environment: Environment): Promise<S3Settings
   const style = find("WALRUS_S3_ADDRESSING_STYLE", "s3.addressing_style");
   const addressingStyle = choiceOf(style, ["auto", "path", "virtual"]);
   if (addressingStyle === "virtual" && /^https?:\/\/(\[|[\d.]+([:/]|$))/.test(endpoint ?? "")) {
-    throw invalid(style!, "Use path, or an endpoint with a host name in place of the IP address");
+    throw invalid(style!, "Use path, or an endpoint with a host name instead of an IP address");
   }
   return {
     endpoint,
     region: regionOf(find("AWS_REGION", "AWS_DEFAULT_REGION", "region")),
     addressingStyle,
-    // `when_required` exists for stores that refuse the `x-amz-checksum` headers. They all know Content-MD5.
+    // `when_required` exists for object stores that reject `x-amz-checksum` headers. They all support Content-MD5.
     checksum: checksum === "auto" && isWhenRequired("request_checksum_calculation")
       ? "md5"
       : checksum,
@@ -95,12 +95,12 @@ export async function readSettings(environment: Environment): Promise<S3Settings
   };
 }
 
-/** Reads AWS' two files. A missing file counts as empty. @throws {ObjectStoreError} if a named one is unreadable. */
+/** Reads both AWS config files, which may be missing. @throws {ObjectStoreError} if a configured one is unreadable. */
 export async function readProfile(environment: Environment): Promise<Profile> {
   const pathOf = async (variable: string, file: string) => {
     const value = environment(variable);
     if (!value) return `${environment("HOME") ?? ""}/.aws/${file}`;
-    // AWS' loader treats an unreadable file as empty, which would hide a wrong file mode.
+    // The SDK treats an unreadable file as empty, which would hide incorrect permissions.
     await Deno.readFile(value).catch((error) => {
       if (!(error instanceof Deno.errors.NotFound)) throw unreadable(variable, error);
     });
@@ -120,7 +120,7 @@ export async function readProfile(environment: Environment): Promise<Profile> {
   return { name, values, services, configPath, credentialsPath };
 }
 
-/** The first of `names` that is set. Names in capitals are variables, the others are keys of the profile. */
+/** Returns the first of `names` that is set. Uppercase names are environment variables, and others profile keys. */
 function findSetting(
   names: readonly string[],
   { environment, profile }: { environment: Environment; profile: Profile },
@@ -132,7 +132,7 @@ function findSetting(
   }
 }
 
-/** The first choice is the default. */
+/** Validates an enum setting. The first choice is the default. */
 function choiceOf<const T extends string>(setting: Setting | undefined, choices: readonly T[]): T {
   if (setting === undefined) return choices[0]!;
   const choice = choices.find((one) => one.toLowerCase() === setting.value.toLowerCase());
@@ -145,9 +145,9 @@ function endpointOf(setting: Setting | undefined): string | undefined {
   const { name, value } = setting;
   if (/^https?:\/\/[^@?#\s]+$/.test(value) && URL.canParse(value)) return value.replace(/\/+$/, "");
   const advice = value.includes("@")
-    ? "Use a URL such as https://s3.example.com, and put the keys into AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
+    ? "Use a URL such as https://s3.example.com, and set the keys in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
     : "Use a URL such as https://s3.example.com";
-  // The value is known to be one URL, so a password may also contain spaces here.
+  // The value is a single URL, so redact the password even if it contains spaces.
   const shown = value.replace(/^(\w+:\/\/)?.*@/s, "$1***@");
   throw invalid({ name, value: shown.replace(/[?#].*/s, "?***") }, advice);
 }
@@ -179,16 +179,16 @@ async function readCaBundle(setting: Setting | undefined): Promise<string | unde
     throw unreadable(setting.name, error);
   });
   if (text.includes("-----BEGIN CERTIFICATE-----")) return text;
-  throw invalid(setting, "Name a file with certificates in PEM format");
+  throw invalid(setting, "Specify a file with certificates in PEM format");
 }
 
 function invalid({ name, value }: Setting, advice: string): ObjectStoreError {
-  const text = `${name} has the invalid value ${JSON.stringify(withoutUrlSecrets(value))}`;
+  const text = `invalid value ${JSON.stringify(withoutUrlSecrets(value))} for ${name}`;
   return new ObjectStoreError("unavailable", text, { advice });
 }
 
 function unreadable(name: string, error: Error): ObjectStoreError {
-  return new ObjectStoreError("unavailable", `can't read ${name}: ${error.message}`, {
-    advice: "Check the path, and that the user who runs Walrus may read the file",
+  return new ObjectStoreError("unavailable", `failed to read ${name}: ${error.message}`, {
+    advice: "Check the path, and that the user that runs Walrus has permission to read the file",
   });
 }

@@ -5,7 +5,7 @@ import { readSettings } from "./settings.ts";
 
 const read = (variables: Record<string, string>) => readSettings((name) => variables[name]);
 
-Deno.test("readSettings() reads AWS' profile, and prefers variables", () =>
+Deno.test("readSettings() reads the AWS profile, and prefers environment variables", () =>
   inFolder(async (folder) => {
     const profile = { AWS_CONFIG_FILE: `${folder}/config`, AWS_PROFILE: "backup" };
     await Deno.writeTextFile(
@@ -32,7 +32,7 @@ request_checksum_calculation = when_required\ns3 =\n  addressing_style = virtual
 
 Deno.test("readSettings() names an invalid setting, its value and the choices", async () => {
   await assert.rejects(read({ WALRUS_S3_CHECKSUM: "sha1" }), {
-    message: 'WALRUS_S3_CHECKSUM has the invalid value "sha1"',
+    message: 'invalid value "sha1" for WALRUS_S3_CHECKSUM',
     advice: "Use auto, crc32c, md5 or none",
   });
   await assert.rejects(read({ WALRUS_S3_ENCRYPTION: "AES256", WALRUS_S3_KMS_KEY_ID: "k" }), {
@@ -40,8 +40,8 @@ Deno.test("readSettings() names an invalid setting, its value and the choices", 
   });
   const byAddress = { AWS_ENDPOINT_URL: "http://10.0.0.1", WALRUS_S3_ADDRESSING_STYLE: "virtual" };
   await assert.rejects(read(byAddress), { advice: /IP address/ });
-  await assert.rejects(read({ AWS_CA_BUNDLE: "/missing.pem" }), /can't read AWS_CA_BUNDLE/);
-  await assert.rejects(read({ AWS_CONFIG_FILE: "/" }), /can't read AWS_CONFIG_FILE/);
+  await assert.rejects(read({ AWS_CA_BUNDLE: "/missing.pem" }), /failed to read AWS_CA_BUNDLE/);
+  await assert.rejects(read({ AWS_CONFIG_FILE: "/" }), /failed to read AWS_CONFIG_FILE/);
 });
 
 Deno.test("readSettings() never quotes the password of an endpoint", async () => {
@@ -56,7 +56,7 @@ Deno.test("readSettings() never quotes the password of an endpoint", async () =>
   for (const name of ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL_STS", "AWS_ENDPOINT_URL"]) {
     for (const url of urls) {
       await assert.rejects(read({ [name]: url }), ({ advice, message }: ObjectStoreError) => {
-        assert.match(message, new RegExp(`^${name} has .*minio`));
+        assert.match(message, new RegExp(`^invalid value .*minio.* for ${name}$`));
         assert.doesNotMatch(message + advice, /hunter2/);
         return true;
       });

@@ -1,5 +1,5 @@
 /**
- * The calls of an `ObjectStore` as requests of S3.
+ * Implements `ObjectStore` with S3 requests.
  *
  * @module
  */
@@ -16,30 +16,30 @@ import {
   type ObjectRange,
   type ObjectStore,
   ObjectStoreError,
-  placeOf,
+  resolveRange,
   type StoreFinding,
 } from "../../object_store.ts";
 import { ARCHIVES, harmfulRules, reviewBucket, reviewFeatures } from "./bucket_review.ts";
-import { encodeKey, type S3Answer, S3Client, type S3ClientParts, S3Error } from "./client.ts";
+import { encodeKey, type S3Response, S3Client, type S3ClientParts, S3Error } from "./client.ts";
 import { Deleter } from "./deleter.ts";
 import { encryptionHeaders, StoreFeatures } from "./features.ts";
 import { Uploader, type UploadParts } from "./uploader.ts";
 import { elementsIn, textIn } from "./xml.ts";
 
-/** The time that a server gets to copy an object, milliseconds. */
+/** Additional timeout for CopyObject, in milliseconds. */
 const COPY_MS = 200_000;
-/** So long after a sign of the bucket, 404 to HEAD means that the object is missing. Milliseconds. */
+/** For this time (ms) after a successful listing, a 404 from HEAD means a missing object, not a missing bucket. */
 const BUCKET_SEEN_MS = 600_000;
-/** Maximum number of pages that one call follows. */
+/** Maximum number of list pages that one call reads. */
 const PAGES_MAX = 1000;
 /** Maximum number of pages of versions that one call deletes. */
 const VERSION_PAGES_MAX = 10;
 
-/** A folder in a bucket. */
+/** An object store under one prefix of an S3 bucket. */
 export class S3Store implements ObjectStore {
   readonly url: string;
   readonly #bucket: string;
-  /** Empty, or with a slash at its end. */
+  /** The key prefix. It is empty or ends with a slash. */
   readonly #folder: string;
   readonly #parts: S3ClientParts;
   readonly #client: S3Client;
@@ -48,7 +48,7 @@ export class S3Store implements ObjectStore {
   readonly #deleter: Deleter;
   #bucketSeenMs = -Infinity;
 
-  /** @param url `s3://BUCKET` or `s3://BUCKET/FOLDER`. */
+  /** @param url `s3://BUCKET` or `s3://BUCKET/PREFIX`. */
   constructor(url: string, parts: S3ClientParts & UploadParts) {
     const [bucket, ...folders] = url.slice("s3://".length).split("/");
     this.url = url;
@@ -69,23 +69,23 @@ export class S3Store implements ObjectStore {
   async get(name: string, range: ObjectRange): Promise<ObjectBytes> {
     const key = this.#keyOf(name), bytesMax = bytesMaxOf(range);
     const headers = rangeHeaderOf(range);
-    const answer = await this.#client.send({ method: "GET", key, headers, bytesMax }).catch(
+    const response = await this.#client.send({ method: "GET", key, headers, bytesMax }).catch(
       async (error) => {
         if (error instanceof S3Error && error.status === 416) return null;
         throw await this.#missingOr(error, name);
       },
     );
-    if (answer === null) return await this.#getOutside(name, range);
-    const [, first, all] = /(\d+)-\d+\/(\d+)/.exec(answer.headers.get("content-range") ?? "") ?? [];
-    // A server may ignore the range, and send all.
-    const lengthBytes = Number(all ?? answer.bytes.length);
-    const { start, end } = placeOf(range, { name, lengthBytes });
+    if (response === null) return await this.#getOutside(name, range);
+    const [, first, all] = /(\d+)-\d+\/(\d+)/.exec(response.headers.get("content-range") ?? "") ?? [];
+    // A server may ignore the range and send the entire object.
+    const lengthBytes = Number(all ?? response.bytes.length);
+    const { start, end } = resolveRange(range, { name, lengthBytes });
     const skipped = start - Number(first ?? 0);
-    const bytes = answer.bytes.subarray(skipped, skipped + end - start);
+    const bytes = response.bytes.subarray(skipped, skipped + end - start);
     if (skipped >= 0 && bytes.length === end - start) return { bytes, lengthBytes };
     throw new ObjectStoreError(
       "unavailable",
-      `GET ${this.url}/${name}: other bytes than asked for`,
+      `GET ${this.url}/${name}: the response does not match the requested range`,
     );
   }
 
@@ -97,12 +97,12 @@ export class S3Store implements ObjectStore {
       if (!(error instanceof S3Error) || error.status >= 500) throw error;
       const isSeen = this.#parts.clock.nowMs() - this.#bucketSeenMs < BUCKET_SEEN_MS;
       if (error.status === 404 && isSeen) return null;
-      // The response has no body that says what is wrong. That of a list has.
+      // A HEAD response has no error body, so use a listing to find the cause.
       const isListed = await this.#isListed(name);
       if (error.status === 404 || (error.status === 403 && !isListed)) return null;
       throw error;
     }
-    // That of an object in parts may be a checksum of checksums, with `-` and their number.
+    // Ignore a multipart object's composite checksum, which ends with `-` and the number of parts.
     const checksum = /^[\w+/]{6}==$/.exec(headers.get("x-amz-checksum-crc32c") ?? "")?.[0];
     const isRestored = headers.get("x-amz-restore")?.includes('ongoing-request="false"');
     return {
@@ -117,7 +117,7 @@ export class S3Store implements ObjectStore {
 
   async list(prefix: string, { after = "" }: { after?: string } = {}): Promise<ObjectPage> {
     const query = { prefix, ...(after && { "start-after": this.#folder + after }) };
-    // A page may be empty although more follow.
+    // A page may be empty even though more follow.
     for await (const xml of this.#pages(query)) {
       const objects = elementsIn(xml, "Contents").map((one) => ({
         name: textIn(one, "Key").slice(this.#folder.length),
@@ -125,7 +125,7 @@ export class S3Store implements ObjectStore {
         modifiedMs: Date.parse(textIn(one, "LastModified")),
         isArchived: ARCHIVES.includes(textIn(one, "StorageClass")),
       }))
-        // Some tools make an object for each folder. SeaweedFS with versioning also returns `after` itself.
+        // Some tools create directory marker objects. SeaweedFS with versioning also returns `after` itself.
         .filter(({ name }) => isObjectName(name) && name > after);
       if (objects.length > 0) return { objects, hasMore: textIn(xml, "IsTruncated") === "true" };
     }
@@ -142,7 +142,7 @@ export class S3Store implements ObjectStore {
       if (names.length > FOLDERS_MAX) {
         throw new ObjectStoreError(
           "invalid",
-          `${this.url}/${folder} has over ${FOLDERS_MAX} folders`,
+          `${this.url}/${folder} has more than ${FOLDERS_MAX} prefixes`,
         );
       }
     }
@@ -157,7 +157,7 @@ export class S3Store implements ObjectStore {
     await this.#deleter.deleteMany(names.map((name) => this.#keyOf(name)));
   }
 
-  /** S3 copies up to 5 GiB. */
+  /** CopyObject supports objects up to 5 GiB. */
   async copy(from: string, to: string): Promise<void> {
     const key = this.#keyOf(to), path = `/${this.#bucket}/${encodeKey(this.#keyOf(from))}`;
     // A copy doesn't inherit the encryption of its source.
@@ -167,22 +167,22 @@ export class S3Store implements ObjectStore {
     }).catch(async (error) => {
       throw await this.#missingOr(error, from);
     });
-    // ⛔ The status 200 comes before the work is done, and the body may be cut.
+    // ⛔ Verify the copy. Status 200 is sent before the copy completes, and the response body may be truncated.
     const [source, copy] = await Promise.all([this.head(from), this.head(to)]);
     if (copy !== null && copy.lengthBytes === source?.lengthBytes) return;
-    throw new ObjectStoreError("unavailable", `the copy ${this.url}/${to} is not whole`);
+    throw new ObjectStoreError("unavailable", `the copy ${this.url}/${to} is incomplete`);
   }
 
   async nowMs(): Promise<number> {
     const { headers } = await this.#client.send({ method: "HEAD", key: "" }).catch((error) => {
-      // Who has rights only for a folder is refused, but is told the time.
+      // A caller with permissions for only a prefix gets a 403, but the response still has the time.
       if (error instanceof S3Error && error.status === 403) return error;
       if (error.status !== 404) throw error;
-      throw new ObjectStoreError("noBucket", `there is no bucket s3://${this.#bucket}`);
+      throw new ObjectStoreError("noBucket", `bucket s3://${this.#bucket} does not exist`);
     });
     const nowMs = Date.parse(headers.get("date") ?? "");
     if (nowMs > 0) return nowMs;
-    throw new ObjectStoreError("unavailable", `the answers of ${this.url} have no Date header`);
+    throw new ObjectStoreError("unavailable", `the response from ${this.url} has no Date header`);
   }
 
   lifecycleRules(prefix: string): Promise<string[]> {
@@ -207,7 +207,7 @@ export class S3Store implements ObjectStore {
   async deleteVersions(folder: string): Promise<void> {
     const prefix = `${this.#keyOf(folder)}/`;
     const request = { method: "GET", key: "", query: { versions: "", prefix } } as const;
-    // Each page is deleted, so the next one is again the first.
+    // Each page is deleted, so always request the first page.
     for (let count = 0; count < VERSION_PAGES_MAX; count++) {
       const xml = textOf(await this.#client.send(request));
       const versions = [...elementsIn(xml, "Version"), ...elementsIn(xml, "DeleteMarker")]
@@ -216,7 +216,10 @@ export class S3Store implements ObjectStore {
       if (versions.length === 0) return;
       await this.#deleter.deleteEach(versions);
     }
-    throw new ObjectStoreError("unavailable", `versions under ${this.url}/${folder}/ remain`);
+    throw new ObjectStoreError(
+      "unavailable",
+      `failed to delete all object versions under ${this.url}/${folder}/`,
+    );
   }
 
   /** Closes the connections. */
@@ -230,8 +233,8 @@ export class S3Store implements ObjectStore {
   }
 
   /**
-   * A store responds with 403 for a missing object if the caller may not list the whole bucket. ⛔ That means "missing" only
-   * if a list succeeds without the object. Otherwise a revoked permission would look like lost data.
+   * S3 responds with 403 for a missing object if the caller may not list the entire bucket. ⛔ Treat that as "missing"
+   * only if a listing succeeds and lacks the object. Otherwise a revoked permission would look like data loss.
    */
   async #missingOr(error: unknown, name: string): Promise<unknown> {
     if (!(error instanceof S3Error) || error.code !== "AccessDenied") return error;
@@ -239,7 +242,7 @@ export class S3Store implements ObjectStore {
     return new ObjectStoreError("missing", `${this.url}/${name} doesn't exist`);
   }
 
-  /** A name sorts before all others that begin with it, so the first key decides. */
+  /** A name sorts before all names that it is a prefix of, so only the first key needs checking. */
   async #isListed(name: string): Promise<boolean> {
     for await (const xml of this.#pages({ prefix: name, "max-keys": "1" })) {
       const [first] = elementsIn(xml, "Contents");
@@ -248,22 +251,25 @@ export class S3Store implements ObjectStore {
     return false;
   }
 
-  /** The server says that the range is outside the object. Some do so if the object is shorter than `last`. */
+  /** Handles status 416 (Range Not Satisfiable). Some servers also return it if the object is smaller than `last`. */
   async #getOutside(name: string, range: ObjectRange): Promise<ObjectBytes> {
     const head = await this.head(name);
-    if (head === null) throw new ObjectStoreError("missing", `${this.url}/${name} is gone`);
-    const { start, end } = placeOf(range, head);
+    if (head === null) throw new ObjectStoreError("missing", `${this.url}/${name} was deleted`);
+    const { start, end } = resolveRange(range, head);
     if (start === end) return { bytes: new Uint8Array(0), lengthBytes: head.lengthBytes };
     if ("last" in range && start === 0) return await this.get(name, { bytesMax: range.last });
-    throw new ObjectStoreError("unavailable", `GET ${this.url}/${name}: a valid range is refused`);
+    throw new ObjectStoreError(
+      "unavailable",
+      `GET ${this.url}/${name}: the server rejected a valid range`,
+    );
   }
 
   async #page(query: { prefix: string } & Record<string, string>): Promise<string> {
     const all = { "list-type": "2", ...query, prefix: this.#folder + query.prefix };
     const xml = textOf(await this.#client.send({ method: "GET", key: "", query: all }));
-    // A proxy's page, or another service at that address, must not look like an empty bucket.
+    // A response from a proxy or another service must not be mistaken for an empty bucket.
     if (!xml.includes("</ListBucketResult>")) {
-      throw new ObjectStoreError("unavailable", `the server of ${this.url} doesn't answer like S3`);
+      throw new ObjectStoreError("unavailable", `${this.url} did not return a valid S3 response`);
     }
     this.#bucketSeenMs = this.#parts.clock.nowMs();
     return xml;
@@ -277,7 +283,7 @@ export class S3Store implements ObjectStore {
       token = textIn(xml, "NextContinuationToken");
       if (token === "" || textIn(xml, "IsTruncated") !== "true") return;
     }
-    throw new ObjectStoreError("unavailable", `a list of ${this.url} has over ${PAGES_MAX} pages`);
+    throw new ObjectStoreError("unavailable", `listing ${this.url} exceeded ${PAGES_MAX} pages`);
   }
 }
 
@@ -287,6 +293,6 @@ function rangeHeaderOf(range: ObjectRange): Record<string, string> {
   return { range: `bytes=${range.start}-${range.start + range.length - 1}` };
 }
 
-function textOf({ bytes }: S3Answer): string {
+function textOf({ bytes }: S3Response): string {
   return new TextDecoder().decode(bytes);
 }

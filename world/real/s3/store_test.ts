@@ -21,10 +21,10 @@ import { S3Store } from "./store.ts";
 const MIB = 1024 * 1024;
 const ONE = new Uint8Array([1]);
 
-/** Its pauses are short, and its date may be wrong. */
+/** A clock that shortens backoffs and can be skewed. */
 class HastyClock extends RealClock {
   aheadMs = 0;
-  /** Lets the latest limit for an answer pass. */
+  /** Fires the latest response timeout. */
   endLimit = () => {};
 
   override wallMs(): number {
@@ -84,7 +84,7 @@ Deno.test({
 
 type Answer = (request: Request) => Response | Promise<Response>;
 
-/** A server that gives these answers in turn, and a store for it. */
+/** A server that returns these responses in order, and a store that uses it. */
 function scripted(answers: Answer[], options: Parameters<typeof open>[1] = {}) {
   const requests: Request[] = [];
   const server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, async (request) => {
@@ -110,7 +110,7 @@ const page = (xml: string) => good(`<ListBucketResult xmlns="x">${xml}</ListBuck
 const sized = (length: number, headers = {}) => good("x".repeat(length), { headers });
 const BEGUN = good("<R><UploadId>id</UploadId></R>");
 
-Deno.test("S3Store repeats what may pass, and gives up after four attempts", async () => {
+Deno.test("S3Store retries transient failures, and fails after four attempts", async () => {
   const busy = refusal(503, "SlowDown");
   await using s3 = scripted([
     busy,
@@ -131,7 +131,7 @@ Deno.test("S3Store repeats what may pass, and gives up after four attempts", asy
   });
 });
 
-Deno.test("S3Store asks again after silence, and after a body that was cut", async () => {
+Deno.test("S3Store retries after a timeout and after a truncated body", async () => {
   const clock = new HastyClock();
   const never = Promise.withResolvers<void>();
   const cut = () => {
@@ -153,7 +153,7 @@ Deno.test("S3Store asks again after silence, and after a body that was cut", asy
   );
 });
 
-Deno.test("S3Store waits for a slow body as long as bytes come, and keeps its connection", async () => {
+Deno.test("S3Store waits for a slow body while it progresses, and reuses the connection", async () => {
   const clock = new HastyClock(), bytes = patternOf(MIB), ports = new Set<number>();
   const listen = { hostname: "127.0.0.1", port: 0, onListen() {} };
   await using server = Deno.serve(listen, (_, { remoteAddr }) => {
@@ -164,7 +164,7 @@ Deno.test("S3Store waits for a slow body as long as bytes come, and keeps its co
       while (clock.endLimit === before) await sleep(5);
       const afterHead = clock.endLimit;
       yield bytes.slice(1000, 2000);
-      while (clock.endLimit === afterHead) await sleep(5); // the limit begins anew
+      while (clock.endLimit === afterHead) await sleep(5); // the timeout restarts
       yield bytes.slice(2000);
     }
     const headers = { "content-length": `${MIB}` };
@@ -177,11 +177,11 @@ Deno.test("S3Store waits for a slow body as long as bytes come, and keeps its co
   assert.ok(ports.size < 4);
 });
 
-Deno.test("S3Store fails if the server answers before a long body is sent", async () => {
+Deno.test("S3Store fails if the server responds before a large body is sent", async () => {
   const listen = { hostname: "127.0.0.1", port: 0, onListen() {} };
   await using server = Deno.serve(listen, refusal(403, "AccessDenied"));
   await using store = open(s3Environment(`http://127.0.0.1:${server.addr.port}`));
-  // The connection may end first.
+  // The connection may close first.
   await assert.rejects(store.put("a", new Uint8Array(4 * MIB)), { name: "ObjectStoreError" });
 });
 
@@ -201,7 +201,7 @@ testThatNeeds("openssl")(
     }),
 );
 
-Deno.test("S3Store finds a bucket's address at AWS, also in another region", async () => {
+Deno.test("S3Store resolves a bucket's AWS endpoint, even in another region", async () => {
   const urls: string[] = [], realFetch = globalThis.fetch;
   globalThis.fetch = (url) => {
     const status = urls.push(`${url}`) === 1 ? 301 : 200;
@@ -223,7 +223,7 @@ Deno.test("S3Store finds a bucket's address at AWS, also in another region", asy
   ]);
 });
 
-Deno.test("S3Store says where nobody answers", async () => {
+Deno.test("S3Store names the unreachable host in its error", async () => {
   await using store = open(s3Environment("http://127.0.0.1:2"));
   await assert.rejects(store.get("a", { bytesMax: 2 ** 26 }), {
     kind: "unavailable",
@@ -231,7 +231,7 @@ Deno.test("S3Store says where nobody answers", async () => {
   });
 });
 
-Deno.test("S3Store doesn't take the status 200 for a success (rule 11)", async () => {
+Deno.test("S3Store does not treat status 200 as proof of success (rule 11)", async () => {
   const failed = refusal(200, "InvalidPart");
   await using s3 = scripted([
     BEGUN,
@@ -252,12 +252,12 @@ Deno.test("S3Store doesn't take the status 200 for a success (rule 11)", async (
   ], { partBytes: 2 });
   await assert.rejects(s3.store.put("a", new Uint8Array(3)), /200 InvalidPart/);
   assert.match(`${s3.requests[4]!.method} ${s3.requests[4]!.url}`, /^DELETE .*uploadId=id$/);
-  await assert.rejects(s3.store.put("a", new Uint8Array(3)), /not what was uploaded/);
+  await assert.rejects(s3.store.put("a", new Uint8Array(3)), /does not match the uploaded data/);
   await assert.rejects(s3.store.copy("a", "b"), /200 InvalidPart/);
-  await assert.rejects(s3.store.copy("a", "b"), /not whole/);
+  await assert.rejects(s3.store.copy("a", "b"), /is incomplete/);
 });
 
-Deno.test("S3Store does without the headers that a server refuses", async () => {
+Deno.test("S3Store omits the headers that a server rejects", async () => {
   await using s3 = scripted([
     refusal(501, "NotImplemented", "Header 'x-amz-checksum-crc32c' not implemented"),
     refusal(501, "NotImplemented", "A header implies what is not implemented"),
@@ -275,16 +275,16 @@ Deno.test("S3Store does without the headers that a server refuses", async () => 
   await assert.rejects(s3.store.put("a", ONE, { isCreateOnly: true }), { kind: "exists" });
 });
 
-Deno.test("S3Store takes from an answer only the range, and all of it", async () => {
+Deno.test("S3Store returns exactly the requested range of a response", async () => {
   const part = good("12", { status: 206, headers: { "content-range": "bytes 1-2/10" } });
   await using s3 = scripted([good("0123456789"), part]);
   const range = { start: 1, length: 3 };
   const bytes = new TextEncoder().encode("123");
   assert.deepEqual(await s3.store.get("a", range), { bytes, lengthBytes: 10 });
-  await assert.rejects(s3.store.get("a", range), /other bytes/);
+  await assert.rejects(s3.store.get("a", range), /does not match the requested range/);
 });
 
-Deno.test("S3Store goes on behind an empty page, and believes only S3's lists", async () => {
+Deno.test("S3Store continues after an empty page, and accepts only valid S3 listings", async () => {
   const more = "<IsTruncated>true</IsTruncated><NextContinuationToken>t</NextContinuationToken>";
   const object = "<Key>prod/a/b</Key><Size>3</Size><StorageClass>GLACIER</StorageClass>" +
     "<LastModified>1970-01-01T00:00:01.000Z</LastModified>";
@@ -298,10 +298,10 @@ Deno.test("S3Store goes on behind an empty page, and believes only S3's lists", 
     hasMore: false,
   });
   assert.match(s3.requests[1]!.url, /continuation-token=t/);
-  await assert.rejects(s3.store.list(""), /doesn't answer like S3/);
+  await assert.rejects(s3.store.list(""), /did not return a valid S3 response/);
 });
 
-Deno.test("S3Store knows objects in an archive", async () => {
+Deno.test("S3Store detects archived objects", async () => {
   const inClass = (name: string, more = {}) => sized(1, { "x-amz-storage-class": name, ...more });
   await using s3 = scripted([
     inClass("DEEP_ARCHIVE"),
@@ -316,7 +316,7 @@ Deno.test("S3Store knows objects in an archive", async () => {
   await assert.rejects(s3.store.get("a", { bytesMax: 2 ** 26 }), { kind: "archived" });
 });
 
-Deno.test("S3Store names the lifecycle rules that harm its objects", async () => {
+Deno.test("S3Store reports the lifecycle rules that delete or archive its objects", async () => {
   const expire = "<Expiration><Days>30</Days></Expiration>";
   const move = (to: string) =>
     `<Transition><Days>7</Days><StorageClass>${to}</StorageClass></Transition>`;

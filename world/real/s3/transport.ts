@@ -1,10 +1,10 @@
 /**
- * HTTP connections to the store and to AWS' STS and SSO. They trust `AWS_CA_BUNDLE`, and use `HTTP_PROXY`, `HTTPS_PROXY`
- * and `NO_PROXY`.
+ * HTTP connections to the object store and to AWS STS and SSO. They trust `AWS_CA_BUNDLE`, and honor `HTTP_PROXY`,
+ * `HTTPS_PROXY` and `NO_PROXY`.
  *
- * Requests use `fetch`. Its TLS library refuses a self-signed server certificate with `CA:TRUE`, even a trusted one, and
- * `openssl req -x509` makes such certificates by default. `node:https` verifies them as OpenSSL does, so it serves those
- * hosts. Verification is never switched off.
+ * Requests use `fetch`. Its TLS library rejects a self-signed server certificate with `CA:TRUE`, even a trusted one,
+ * and `openssl req -x509` creates such certificates by default. Those hosts use `node:https` instead, which verifies
+ * certificates as OpenSSL does. Verification is never disabled.
  *
  * @module
  */
@@ -23,7 +23,7 @@ export interface HttpRequest {
   headers: Headers;
   body?: Uint8Array | undefined;
   signal: AbortSignal;
-  /** Called when the connection has taken a chunk of the body. */
+  /** Called after each chunk of the body is written. */
   onProgress?: () => void;
 }
 
@@ -40,20 +40,20 @@ export class Transport {
     this.#caBundle = caBundle;
     try {
       const caCerts = caBundle === undefined ? [] : [caBundle];
-      // With HTTP/2 all uploads and reads would share one connection.
+      // Disable HTTP/2, which would put all uploads and reads on one connection.
       this.#client = Deno.createHttpClient({ caCerts, http2: false, allowHost: true });
     } catch (error) {
-      throw new ObjectStoreError("unavailable", `can't use AWS_CA_BUNDLE: ${reasonOf(error)}`, {
-        advice: "Name a file with certificates in PEM format",
+      throw new ObjectStoreError("unavailable", `invalid AWS_CA_BUNDLE: ${reasonOf(error)}`, {
+        advice: "Specify a file with certificates in PEM format",
       });
     }
   }
 
-  /** Sends one request. It follows no redirect. */
+  /** Sends one request, without following redirects. */
   async send(address: URL, request: HttpRequest): Promise<Response> {
     const { body, headers, method, onProgress = () => {}, signal } = request;
     const url = new URL(address);
-    // Names below `localhost` mean this machine (RFC 6761, section 6.3), but many resolvers don't know that.
+    // Subdomains of `localhost` are loopback names (RFC 6761, section 6.3), but many resolvers do not implement that.
     if (url.hostname.endsWith(".localhost")) {
       headers.set("host", url.host);
       url.hostname = "localhost";
@@ -105,7 +105,7 @@ export class Transport {
   }
 }
 
-/** The cause of a failed request. The runtime's messages repeat the URL, and have the cause at their end. */
+/** Extracts the cause of a failed request. The runtime's messages repeat the URL and end with the cause. */
 export function reasonOf(error: unknown): string {
   const { cause, message } = error as Error;
   if (cause instanceof Error) return reasonOf(cause);
@@ -117,7 +117,7 @@ async function responseOf(incoming: IncomingMessage, method: string): Promise<Re
   const status = incoming.statusCode!, headers = new Headers();
   for (const [name, value] of Object.entries(incoming.headers)) headers.set(name, `${value}`);
   if (method === "HEAD" || status === 204 || status === 304) {
-    await incoming.toArray(); // its end frees the connection for the next request
+    await incoming.toArray(); // reading to the end frees the connection for reuse
     return new Response(null, { headers, status });
   }
   const chunks = incoming[Symbol.asyncIterator]();
@@ -125,7 +125,7 @@ async function responseOf(incoming: IncomingMessage, method: string): Promise<Re
     type: "bytes",
     async pull(stream) {
       const { done, value } = await chunks.next();
-      // The stream takes the chunk's whole buffer, which other chunks may share.
+      // Copy the chunk, because the stream detaches its entire buffer, which other chunks may share.
       if (!done) return stream.enqueue(new Uint8Array(value));
       stream.close();
       stream.byobRequest?.respond(0);
@@ -136,8 +136,9 @@ async function responseOf(incoming: IncomingMessage, method: string): Promise<Re
 }
 
 /**
- * `fetch` would copy an array twice, which doubles its processor time and takes 160 MB more for two parts at a time. It
- * sends a stream without `Content-Length`, which S3 refuses. Of a blob it asks the size and the stream.
+ * A zero-copy request body. `fetch` copies an array twice, which doubles its CPU time and uses 160 MB more for two
+ * concurrent parts. It sends a stream without `Content-Length`, which S3 rejects. From a `Blob`, it reads only the size
+ * and the stream.
  */
 class UncopiedBody extends Blob {
   readonly #bytes: Uint8Array<ArrayBuffer>;

@@ -1,5 +1,6 @@
 /**
- * Writes objects to S3: a small one with one request, a large one in parts. One part is sent while the next is filled.
+ * Uploads objects to S3: small ones in one request, and large ones as multipart uploads. One part is sent while the
+ * next is filled.
  *
  * `features.ts` chooses the checksum and the other optional headers.
  *
@@ -13,16 +14,16 @@ import { encryptionHeaders, type StoreFeatures, type WriteFeatures } from "./fea
 import { textIn } from "./xml.ts";
 
 const PART_BYTES = 16 * 1024 * 1024;
-/** Memory for so many parts is kept between uploads. */
+/** Maximum number of pooled part buffers. */
 const SPARE_PARTS_MAX = 4;
-/** The time that a server gets to join the parts, milliseconds. */
+/** Additional timeout for CompleteMultipartUpload, in milliseconds. */
 const COMPLETE_MS = 120_000;
 
-/** What uploads need. */
+/** Dependencies and options of {@link Uploader}. */
 export interface UploadParts {
-  /** As in `World`. */
+  /** See `World.crc32c`. */
   crc32c: (bytes: Uint8Array, start: number, end: number, seed: number) => number;
-  /** S3 wants at least 5 MiB. Default: 16 MiB. */
+  /** Part size, in bytes. S3 requires at least 5 MiB. Default: 16 MiB. */
   partBytes?: number;
 }
 
@@ -39,17 +40,17 @@ interface Part {
   crc: number;
 }
 
-/** An object that is being written in parts. */
+/** A multipart upload in progress. */
 interface Upload {
   key: string;
   uploadId: string;
   checksum: WriteFeatures["checksum"];
-  /** An element of XML for each part that the server has. */
+  /** One XML element for each uploaded part. */
   parts: string[];
   lengthBytes: number;
 }
 
-/** One for each bucket. */
+/** Owns the part buffers for one bucket. `S3Store` sends all uploads through it. */
 export class Uploader {
   readonly #client: S3Client;
   readonly #features: StoreFeatures;
@@ -69,54 +70,54 @@ export class Uploader {
 
   /** See `ObjectStore.put`. */
   async put(target: UploadTarget, body: ObjectBody): Promise<void> {
-    const memories = [this.#takeMemory()];
+    const buffers = [this.#takeBuffer()];
     let upload: Upload | null = null;
     let sending = Promise.resolve();
-    let length = 0, crc = 0, wholeCrc = 0;
+    let length = 0, crc = 0, objectCrc = 0;
     try {
-      for await (let piece of body instanceof Uint8Array ? [body] : body) {
-        while (piece.length > 0) {
+      for await (let chunk of body instanceof Uint8Array ? [body] : body) {
+        while (chunk.length > 0) {
           if (length === this.#partBytes) {
             await sending;
             upload ??= await this.#begin(target.key);
-            sending = this.#sendPart(upload, { bytes: memories[0]!, crc });
+            sending = this.#sendPart(upload, { bytes: buffers[0]!, crc });
             sending.catch(() => {}); // it is awaited later
-            memories.unshift(memories.length === 1 ? this.#takeMemory() : memories.pop()!);
+            buffers.unshift(buffers.length === 1 ? this.#takeBuffer() : buffers.pop()!);
             length = crc = 0;
           }
-          const taken = piece.subarray(0, this.#partBytes - length);
-          memories[0]!.set(taken, length);
-          // Now it is in the processor's cache. Of a whole part this would take milliseconds at once.
+          const taken = chunk.subarray(0, this.#partBytes - length);
+          buffers[0]!.set(taken, length);
+          // Checksum the bytes while they are in the CPU cache. A complete part would block for milliseconds.
           crc = this.#crc32c(taken, 0, taken.length, crc);
-          wholeCrc = upload === null ? crc : this.#crc32c(taken, 0, taken.length, wholeCrc);
+          objectCrc = upload === null ? crc : this.#crc32c(taken, 0, taken.length, objectCrc);
           length += taken.length;
-          piece = piece.subarray(taken.length);
+          chunk = chunk.subarray(taken.length);
         }
       }
-      const rest = { bytes: memories[0]!.subarray(0, length), crc };
-      if (upload === null) return await this.#putWhole(target, rest);
+      const rest = { bytes: buffers[0]!.subarray(0, length), crc };
+      if (upload === null) return await this.#putSingle(target, rest);
       await sending;
       await this.#sendPart(upload, rest);
-      await this.#complete({ ...upload, crc: wholeCrc }, target);
+      await this.#complete({ ...upload, crc: objectCrc }, target);
     } catch (error) {
       await sending.catch(() => {});
       if (upload !== null) await this.#abort(upload).catch(() => {});
       throw error;
     } finally {
-      this.#spare.push(...memories.slice(0, SPARE_PARTS_MAX - this.#spare.length));
+      this.#spare.push(...buffers.slice(0, SPARE_PARTS_MAX - this.#spare.length));
     }
   }
 
-  /** Begins a multipart upload and aborts it, to test the permission. @throws {ObjectStoreError} */
+  /** Starts a multipart upload and aborts it, to test the permission. @throws {ObjectStoreError} */
   async tryAbort(key: string): Promise<void> {
     await this.#abort(await this.#begin(key));
   }
 
-  #takeMemory(): Uint8Array {
+  #takeBuffer(): Uint8Array {
     return this.#spare.pop() ?? new Uint8Array(this.#partBytes);
   }
 
-  async #putWhole(target: UploadTarget, part: Part): Promise<void> {
+  async #putSingle(target: UploadTarget, part: Part): Promise<void> {
     await this.#features.write(async (features) => {
       const headers = {
         ...checksumHeaders(part, features.checksum),
@@ -140,7 +141,7 @@ export class Uploader {
     });
     const uploadId = textIn(new TextDecoder().decode(bytes), "UploadId");
     if (uploadId === "") {
-      throw new ObjectStoreError("unavailable", `no id for the upload of ${key}`);
+      throw new ObjectStoreError("unavailable", `the server returned no upload id for ${key}`);
     }
     return { key, uploadId, checksum, parts: [], lengthBytes: 0 };
   }
@@ -151,14 +152,14 @@ export class Uploader {
     const headers = checksumHeaders(part, checksum);
     upload.lengthBytes += body.length;
     const request = { method: "PUT", key, query, headers, body } as const;
-    const answer = await this.#client.send(request).catch((error) => {
+    const response = await this.#client.send(request).catch((error) => {
       this.#features.onPartFailed(error);
       throw error;
     });
     const crc = headers["x-amz-checksum-crc32c"];
     parts.push(
       `<Part><PartNumber>${query.partNumber}</PartNumber><ETag>${
-        answer.headers.get("etag")
+        response.headers.get("etag")
       }</ETag>` +
         `${crc === undefined ? "" : `<ChecksumCRC32C>${crc}</ChecksumCRC32C>`}</Part>`,
     );
@@ -175,15 +176,15 @@ export class Uploader {
       const body = new TextEncoder().encode(xml);
       return { method: "POST", key, query: { uploadId }, headers, body, workMs: COMPLETE_MS };
     });
-    // ⛔ The status 200 comes before the work is done, and the body may be cut.
+    // ⛔ Verify the object. Status 200 is sent before the upload completes, and the response body may be truncated.
     const head = await target.head();
     if (head?.lengthBytes === lengthBytes && (!hasChecksums || (head.crc32c ?? crc) === crc)) {
       return;
     }
-    throw new ObjectStoreError("unavailable", `${key} is not what was uploaded`);
+    throw new ObjectStoreError("unavailable", `${key} does not match the uploaded data`);
   }
 
-  /** Parts cost money until their upload is aborted. If this fails, only a lifecycle rule removes them. */
+  /** Uploaded parts are billed until the upload is aborted. If this fails, only a lifecycle rule removes them. */
   async #abort({ key, uploadId }: Upload): Promise<void> {
     await this.#client.send({ method: "DELETE", key, query: { uploadId } });
   }

@@ -1,5 +1,5 @@
 /**
- * Reads the XML of AWS' answers. No element in them has another of its own name inside, so patterns are enough.
+ * A minimal XML reader for S3 responses. They never nest elements of the same name, so pattern matching suffices.
  *
  * @module
  */
@@ -12,10 +12,10 @@ const ENTITIES: Readonly<Record<string, string>> = {
   quot: '"',
 };
 
-/** What follows the name in a start tag. One pattern for a whole element would take quadratic time without end tags. */
+/** Matches the rest of a start tag. A pattern for a complete element would be quadratic if end tags are missing. */
 const TAG_END = /(?:\s[^<>]*)?>/y;
 
-/** What is inside each element with this name, as XML. */
+/** Returns the inner XML of each element with this name. */
 export function elementsIn(xml: string, name: string): string[] {
   const elements: string[] = [];
   for (let start = contentAt(xml, name, 0); start >= 0;) {
@@ -27,7 +27,7 @@ export function elementsIn(xml: string, name: string): string[] {
   return elements;
 }
 
-/** Where the content of the next element with this name begins; −1: there is none. A sweep calls this millions of times. */
+/** Returns the content position of the next element with this name, or −1. A sweep calls this millions of times. */
 function contentAt(xml: string, name: string, from: number): number {
   for (let at = xml.indexOf(name, from + 1); at >= 0; at = xml.indexOf(name, at + 1)) {
     if (xml[at - 1] !== "<") continue;
@@ -37,7 +37,7 @@ function contentAt(xml: string, name: string, from: number): number {
   return -1;
 }
 
-/** The text of the first element with this name; empty if there is none. */
+/** Returns the text of the first element with this name, or "" if there is none. */
 export function textIn(xml: string, name: string): string {
   const start = contentAt(xml, name, 0), end = start < 0 ? -1 : xml.indexOf(`</${name}>`, start);
   const text = end < 0 ? "" : xml.slice(start, end);
@@ -52,7 +52,7 @@ export function textIn(xml: string, name: string): string {
   );
 }
 
-/** A text as the content of an element. A parser would change a literal line break. */
+/** Escapes element content, including line breaks, which a parser would otherwise normalize. */
 export function escapeXml(text: string): string {
   return text.replaceAll(/[&<>"'\r\n]/g, (character) => `&#${character.charCodeAt(0)};`);
 }

@@ -1,5 +1,5 @@
 /**
- * Finds a cluster's backup in a bucket, and chooses a moment of it. It only reads (rule 8).
+ * Locates a cluster's backup in a bucket, and selects a restore point. It only reads (rule 8).
  *
  * @module
  */
@@ -19,10 +19,10 @@ import { type ListedRestorePoint, listRestorePoints, readRestorePoint } from "..
 import { closedObjectName } from "../names.ts";
 import { RecordBatchError } from "../../../records/mod.ts";
 
-/** A request that gets no answer is repeated after these pauses, milliseconds. */
-const PAUSES_MS: readonly number[] = [100, 200, 500, 1000, 2000, 4000, 8000, 15_000, 30_000];
+/** Backoff before each retry of a failed request, in milliseconds. */
+const BACKOFF_MS: readonly number[] = [100, 200, 500, 1000, 2000, 4000, 8000, 15_000, 30_000];
 
-/** What impossible content causes in decoders, and in the code that uses their results. */
+/** Error types that invalid content can cause in decoders and in the code that uses their results. */
 const CONTENT_ERRORS = [
   MalformedError,
   RecordBatchError,
@@ -33,30 +33,30 @@ const CONTENT_ERRORS = [
   TypeError,
 ] as const;
 
-/** A restore can't be done as asked. The message says what to do. */
+/** The requested restore is not possible. The message includes advice for the operator. */
 export class RestoreError extends Error {
   override readonly name = "RestoreError";
 }
 
-/** A restore point, or its metadata, is missing or has impossible content. */
+/** A restore point or its metadata is missing or invalid. */
 export class CorruptRestorePointError extends RestoreError {
-  /** The restore point's time, in milliseconds since 1970. */
+  /** The restore point's time, in Unix milliseconds. */
   readonly timeMs: number;
 
   constructor(timeMs: number, cause: Error) {
     const isExplained = cause instanceof MalformedError || cause instanceof ObjectStoreError;
     const detail = cause.message.replace(/^Invariant broken: /, "expected: ").replace(/\.$/, "");
     const reason = isExplained ? detail : `Its content is inconsistent (${detail})`;
-    super(`the restore point of ${isoText(timeMs)} can't be used. ${reason}.`, { cause });
+    super(`the restore point at ${isoText(timeMs)} is unusable. ${reason}.`, { cause });
     this.timeMs = timeMs;
   }
 }
 
 /**
- * Runs work on the content of a restore point. That content is input, and it passes through most decoders of the server. So what
- * would be a bug in a node is a damaged restore point here.
+ * Runs `work` on the content of a restore point. That content is untrusted input to most of the server's decoders, so
+ * an error that would indicate a bug on a node indicates a corrupt restore point here.
  *
- * @throws {CorruptRestorePointError} or any error of `work` that isn't about content, such as that of a disk.
+ * @throws {CorruptRestorePointError} or any error of `work` that is unrelated to content, such as a disk error.
  */
 export async function withUntrusted<T>(timeMs: number, work: () => Promise<T>): Promise<T> {
   try {
@@ -68,37 +68,37 @@ export async function withUntrusted<T>(timeMs: number, work: () => Promise<T>): 
   }
 }
 
-/** All that a restore does with a bucket. */
+/** The object store operations that a restore uses. */
 export type ReadOnlyStore = Pick<ObjectStore, "folders" | "get" | "list" | "url">;
 
-/** What a backup is read with. */
+/** Dependencies for reading a backup. */
 export interface BackupParts {
   readonly store: ReadOnlyStore;
   readonly clock: Clock;
   readonly crc32c: Crc32c;
   /** See `ObjectSource`. */
   readonly sha256?: ObjectSource["sha256"];
-  /** Called when a request has failed, and will be repeated. */
+  /** Called before a failed request is retried. */
   readonly onRetry?: (error: Error) => void;
 }
 
 /** The backup of one cluster. */
 export class Backup {
-  /** It repeats requests. */
+  /** The object store, wrapped with retries. */
   readonly store: ReadOnlyStore;
   readonly crc32c: Crc32c;
   readonly sha256: ObjectSource["sha256"];
-  /** The folder: the cluster's id, and a suffix if its backup has moved. */
+  /** The backup folder: the cluster id, plus a suffix if the backup has moved. */
   readonly clusterId: string;
-  /** The oldest first. There is at least one. */
-  readonly moments: readonly ListedRestorePoint[];
+  /** The restore points, oldest first. There is at least one. */
+  readonly restorePoints: readonly ListedRestorePoint[];
   readonly #isClosed: boolean;
-  /** The other folders of the same cluster: its backup has moved. */
+  /** The cluster's other folders, if its backup has moved. */
   readonly #siblings: readonly FoundCluster[];
 
   private constructor(
     parts: BackupParts,
-    { clusterId, isClosed, moments }: FoundCluster,
+    { clusterId, isClosed, restorePoints }: FoundCluster,
     siblings: readonly FoundCluster[],
   ) {
     this.#siblings = siblings;
@@ -107,15 +107,15 @@ export class Backup {
     this.crc32c = parts.crc32c;
     this.sha256 = parts.sha256;
     this.clusterId = clusterId;
-    this.moments = moments;
+    this.restorePoints = restorePoints;
   }
 
   /**
-   * ⛔ It never chooses among several clusters. The newest backup may be that of a node which has started with an empty disk.
-   * Of one cluster's folders it takes the one that isn't closed, unless `clusterId` is the whole name of another one.
+   * Opens a backup. ⛔ It never guesses among several clusters, because the newest backup may be from a node that
+   * started with an empty disk. Among one cluster's folders it uses the open one, unless `clusterId` names another.
    *
-   * @param options.clusterId The id, or its beginning.
-   * @param options.runningId The cluster that a topic is restored into. Of several, that one is meant.
+   * @param options.clusterId The cluster id, or a prefix of it.
+   * @param options.runningId The id of the cluster into which a topic is restored. It resolves an ambiguous choice.
    * @throws {RestoreError | ObjectStoreError}
    */
   static async open(
@@ -124,15 +124,15 @@ export class Backup {
       Record<"clusterId" | "runningId", string | undefined>
     > = {},
   ): Promise<Backup> {
-    // The first request isn't repeated: a wrong address is more likely than a short outage.
+    // Do not retry the first request. A wrong address is more likely than a brief outage.
     const folders = await parts.store.folders("");
-    const store = repeating(parts), related: FoundCluster[] = [];
+    const store = withRetries(parts), related: FoundCluster[] = [];
     const wantedId = idOf({ clusterId: wanted });
     for (const clusterId of folders.filter((name) => name.startsWith(wantedId))) {
-      const moments = await listRestorePoints(store, clusterId);
-      if (moments.length === 0) continue;
+      const restorePoints = await listRestorePoints(store, clusterId);
+      if (restorePoints.length === 0) continue;
       const isClosed = (await store.list(closedObjectName(clusterId))).objects.length > 0;
-      related.push({ clusterId, moments, isClosed });
+      related.push({ clusterId, restorePoints, isClosed });
     }
     const matching = related.filter(({ clusterId }) => clusterId.startsWith(wanted));
     const found = matching.filter((one) =>
@@ -149,63 +149,65 @@ export class Backup {
     if (found.length > 1) {
       const all = await Promise.all(found.map((one) => choiceText({ ...parts, store }, one)));
       throw new RestoreError(
-        `${store.url} has the backups of ${found.length} clusters. Choose one: ${all.join(", ")}`,
+        `${store.url} contains backups of ${found.length} clusters. Choose one: ${all.join(", ")}`,
       );
     }
-    const has = folders.length === 0 ? "It is empty" : `It has ${folders.slice(0, 5).join(", ")}`;
+    const has = folders.length === 0
+      ? "It is empty"
+      : `It contains ${folders.slice(0, 5).join(", ")}`;
     throw new RestoreError(
-      `${store.url} has no finished backup${wanted && ` of a cluster ${wanted}`}. ${has}. ` +
-        "Give the same address as the nodes had in --bucket",
+      `${store.url} has no completed backup${wanted && ` of cluster ${wanted}`}. ${has}. ` +
+        "Use the same URL that the nodes had in --bucket",
     );
   }
 
   /**
-   * The newest moment, or the newest one at `atMs` by the bucket's clock.
+   * Returns the latest restore point, or the latest one at or before `atMs` by the bucket's clock.
    *
-   * @throws {RestoreError} There is none. Or `atMs` is missing, and the newest one lacks partitions or the folder is closed.
+   * @throws {RestoreError} if there is none. Without `atMs`, also if the latest is partial or the folder is closed.
    */
   restorePointAt(atMs: number | undefined): ListedRestorePoint {
-    const { moments } = this;
-    const found = moments.findLast(({ timeMs }) => timeMs <= (atMs ?? Infinity));
+    const { restorePoints } = this;
+    const found = restorePoints.findLast(({ timeMs }) => timeMs <= (atMs ?? Infinity));
     const other = Number.isFinite(atMs) ? this.#newestInOtherFolder(atMs!) : undefined;
     if (found === undefined) {
-      const oldest = isoText(moments[0]!.timeMs);
+      const oldest = isoText(restorePoints[0]!.timeMs);
       throw new RestoreError(
-        `the backup has nothing of ${isoText(atMs!)}: its oldest moment is --at ${oldest}` +
+        `no restore point at or before ${isoText(atMs!)}: the oldest is --at ${oldest}` +
           (other === undefined
             ? ""
-            : `. An earlier folder has that time: --cluster ${other.folder}`),
+            : `. An earlier folder covers that time: --cluster ${other.folder}`),
       );
     }
-    // ⛔ Rule 12. The folder has one history, but it may be that of a test system, or one that was undone.
+    // ⛔ Rule 12. A closed folder may contain the history of a test clone, or a history that was rolled back.
     if (this.#isClosed && atMs === undefined) {
       throw new RestoreError(
-        `the folder ${this.clusterId} is closed: its cluster was copied, or its backup has moved to a new folder. ` +
-          "The newest restore points here may be those of a copy. Choose a time before the copy was started " +
+        `the folder ${this.clusterId} is closed: its cluster was cloned, or its backup has moved to a new folder. ` +
+          "The latest restore points may belong to the clone. Choose a time before the clone was started " +
           `with --at, or the newest one with --at ${isoText(found.timeMs)}`,
       );
     }
-    // The first folder may not be closed yet. Any other open one is current, and a later restore point is a copy's.
+    // The original folder may not be closed yet. Any other open folder is current, so newer data is a clone's.
     const hasEnded = this.#isClosed || this.clusterId === idOf(this);
     if (hasEnded && other !== undefined && other.timeMs > found.timeMs) {
       throw new RestoreError(
-        `the backup had moved to a new folder by then. Choose that one, --cluster ${other.folder}, ` +
+        `the backup had moved to a new folder by that time. Choose that folder, --cluster ${other.folder}, ` +
           `or the last restore point of this one, --at ${isoText(found.timeMs)}`,
       );
     }
     if (found.isWhole || atMs !== undefined) return found;
-    const whole = moments.findLast(({ isWhole }) => isWhole);
+    const whole = restorePoints.findLast(({ isWhole }) => isWhole);
     throw new RestoreError(
-      "some partitions did not answer for the newest moment: they are older than the rest, so " +
-        `transactions may be back in part. Choose the newest, --at ${isoText(found.timeMs)}` +
-        (whole === undefined ? "" : `, or the last whole one, --at ${isoText(whole.timeMs)}`),
+      "the latest restore point is partial: some partitions were unresponsive and are stale, so " +
+        `transactions may be restored incompletely. Choose the latest, --at ${isoText(found.timeMs)}` +
+        (whole === undefined ? "" : `, or the last complete one, --at ${isoText(whole.timeMs)}`),
     );
   }
 
-  /** The newest restore point at `atMs` in the cluster's other folders. */
+  /** Returns the latest restore point at or before `atMs` in the cluster's other folders. */
   #newestInOtherFolder(atMs: number): { folder: string; timeMs: number } | undefined {
-    return this.#siblings.flatMap(({ clusterId: folder, moments }) => {
-      const found = moments.findLast(({ timeMs }) => timeMs <= atMs);
+    return this.#siblings.flatMap(({ clusterId: folder, restorePoints }) => {
+      const found = restorePoints.findLast(({ timeMs }) => timeMs <= atMs);
       return found === undefined ? [] : [{ folder, timeMs: found.timeMs }];
     }).sort((a, b) => b.timeMs - a.timeMs)[0];
   }
@@ -213,47 +215,47 @@ export class Backup {
 
 interface FoundCluster {
   readonly clusterId: string;
-  readonly moments: readonly ListedRestorePoint[];
+  readonly restorePoints: readonly ListedRestorePoint[];
   readonly isClosed: boolean;
 }
 
-/** The id of the cluster that has written the folder. */
+/** Returns the cluster id in a folder name. */
 function idOf({ clusterId }: { clusterId: string }): string {
   return clusterId.split(".")[0]!;
 }
 
 async function choiceText(
   parts: BackupParts,
-  { clusterId, moments }: FoundCluster,
+  { clusterId, restorePoints }: FoundCluster,
 ): Promise<string> {
-  const [first, last] = [moments[0]!, moments.at(-1)!];
+  const [first, last] = [restorePoints[0]!, restorePoints.at(-1)!];
   const size = await readRestorePoint(parts, last.name)
     .then(({ partitions }) => `, ${partitions.length} partitions`, () => "");
   return `--cluster ${clusterId} (${isoText(first.timeMs)} to ${isoText(last.timeMs)}${size})`;
 }
 
-/** A time as `--at` takes it. */
+/** Formats a time for `--at`. */
 export function isoText(ms: number): string {
   return new Date(ms).toISOString();
 }
 
-function repeating({ clock, onRetry, store }: BackupParts): ReadOnlyStore {
-  const repeat = async <T>(request: () => Promise<T>): Promise<T> => {
-    for (const pauseMs of PAUSES_MS) {
+function withRetries({ clock, onRetry, store }: BackupParts): ReadOnlyStore {
+  const retry = async <T>(request: () => Promise<T>): Promise<T> => {
+    for (const delayMs of BACKOFF_MS) {
       try {
         return await request();
       } catch (error) {
         if (!isObjectStoreError(error, "unavailable")) throw error;
         onRetry?.(error as Error);
-        await sleep(clock, pauseMs);
+        await sleep(clock, delayMs);
       }
     }
     return await request();
   };
   return {
     url: store.url,
-    folders: (folder) => repeat(() => store.folders(folder)),
-    get: (name, range) => repeat(() => store.get(name, range)),
-    list: (prefix, options) => repeat(() => store.list(prefix, options)),
+    folders: (folder) => retry(() => store.folders(folder)),
+    get: (name, range) => retry(() => store.get(name, range)),
+    list: (prefix, options) => retry(() => store.list(prefix, options)),
   };
 }

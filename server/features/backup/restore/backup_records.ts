@@ -1,10 +1,10 @@
 /**
- * Reads the records of segments from a backup: from a segment's own object, or else from pieces of tail objects.
+ * Reads segment records from a backup: from the segment object if it exists, otherwise from chunks in tail objects.
  *
- * Thousands of segments share a tail object. So many segments are read together, one object after the other.
+ * Thousands of segments can share a tail object, so many segments are read in one pass over the objects.
  *
- * ⛔ Only an object that is missing, or has a wrong checksum twice, counts as lost. Any other failure ends the read: a short
- * outage must not leave a hole.
+ * ⛔ An object counts as lost only if it is missing or fails its checksum twice. Any other error fails the read, so
+ * that a brief outage cannot cause a hole.
  *
  * @module
  */
@@ -25,68 +25,68 @@ import type { RangeSegments } from "../../../replication/mod.ts";
 import type { Backup } from "./backup.ts";
 import { type Span, TailChunks } from "./tail_chunks.ts";
 
-/** A request ends before the block that would take it beyond this length, bytes. */
+/** Maximum size of a request that spans several blocks, in bytes. */
 const REQUEST_BYTES = 4 * 1024 * 1024;
-/** Requests at the same time. */
+/** Maximum number of concurrent requests. */
 const REQUESTS_MAX = 32;
 export const REQUEST_LIMIT = { concurrency: REQUESTS_MAX };
-/** So many long segments share them. */
+/** Number of large segments that are read concurrently. They share {@link REQUESTS_MAX}. */
 const SEGMENT_BATCH_SIZE = 4;
-/** The reads of about so many pieces are planned together. */
+/** Approximate number of chunks whose reads are planned in one batch. */
 const SPAN_BATCH_SIZE = 100_000;
 
-/** The records of a segment between two positions. */
+/** A range of a segment to read, between two positions. */
 export interface Wanted {
   readonly id: SegmentId;
   /** See `SegmentInfo.stored`. */
   readonly stored: string | null;
   /** See `SegmentInfo.sha256`. */
   readonly sha256: string | null;
-  /** It grows while records are read. If it is less than `end` after that, the backup lacks the record there. */
+  /** The next position to read. If it is less than `end` after a read, the backup lacks the record at this position. */
   position: number;
   readonly end: number;
 }
 
-/** Adjacent records, and where they begin in their segment. */
+/** Adjacent records, with their start position and offset in the segment. */
 export interface PlacedRecords extends RecordBatch {
   readonly firstPosition: number;
   readonly firstOffset: number;
 }
 
-/** Gets the records of each segment in order. It may keep them, and change their bytes. */
+/** Receives the records of each segment in order. It takes ownership of the bytes. */
 export type TakeRecords<W> = (wanted: W, records: PlacedRecords) => void | Promise<void>;
 
-/** Whether a restore may need the records of a segment from this position on. */
-export type IsNeeded = (piece: { partition: string; segment: number }, from: number) => boolean;
+/** Whether a restore may need a segment's records from position `from` onward. */
+export type IsNeeded = (chunk: { partition: string; segment: number }, from: number) => boolean;
 
-/** A block that is to be read. */
+/** A block to read, and the range that needs it. */
 interface Part<W> {
   readonly wanted: W;
   readonly object: string;
   readonly block: Block;
 }
 
-/** One per restore. */
+/** Reads records for one restore. Owns the index of tail chunks, and tracks the unusable objects. */
 export class BackupRecords {
-  /** Objects that are damaged, or were listed and are missing. */
+  /** Objects that are corrupt, or that were listed but are missing. */
   readonly lostObjects: Set<string> = new Set();
   readonly #backup: Backup;
   readonly #tails: readonly string[];
   readonly #isNeeded: IsNeeded;
-  /** The tail objects, in the order in which they were written. */
+  /** The tail objects, in write order. */
   readonly #objects: string[] = [];
-  /** By {@link keyOf}. */
-  readonly #pieces: Map<string, TailChunks> = new Map();
-  /** Objects that can't be read at once. They fail a read only if nothing else has their records. */
+  /** The tail chunks of each segment, by {@link keyOf}. */
+  readonly #chunks: Map<string, TailChunks> = new Map();
+  /** Objects in an archive storage class. They fail a read only if no other object has their records. */
   readonly #archived: Map<string, unknown> = new Map();
-  /** ⛔ U3. Objects that were changed on purpose. Tails don't replace them: they have no digest, and may be forged too. */
+  /** ⛔ U3. Objects that were tampered with. Tail objects are no fallback, because they have no digest. */
   readonly #tampered: Set<string> = new Set();
-  /** By {@link keyOf}: the ranges whose manifests are lost. No digest vouches for the object of their first segment. */
+  /** Ranges whose manifests are lost, by {@link keyOf}. The object of their first segment cannot be verified. */
   readonly #lostRanges: Set<string> = new Set();
-  /** How often the tail was listed, and how many objects were unusable when that began last. */
+  /** Number of tail listings so far, and the number of unusable objects when the last one started. */
   #listed = { times: 0, lost: 0 };
 
-  /** @param options.tails Names of tail objects that a list may lack. */
+  /** @param options.tails Names of tail objects that may not appear in listings yet. */
   constructor(
     backup: Backup,
     { isNeeded, tails }: { tails: readonly string[]; isNeeded: IsNeeded },
@@ -96,7 +96,7 @@ export class BackupRecords {
     this.#isNeeded = isNeeded;
   }
 
-  /** Reads as far as the backup has the records without a gap. @throws {ObjectStoreError} or what `take` throws. */
+  /** Reads each range up to its first gap. @throws {ObjectStoreError} or any error from `take`. */
   async read<W extends Wanted>(all: readonly W[], take: TakeRecords<W>): Promise<void> {
     const unread = () => all.filter(({ end, position }) => position < end);
     for (;;) {
@@ -115,7 +115,7 @@ export class BackupRecords {
       if (rest.length === 0) break;
       if (this.#listed.times === 0) await this.#listTails();
       await this.#readTails(rest, take);
-      // The cluster may still run. Its sweep deletes pieces that it has put into other objects, also during a list.
+      // List again, because the cluster may still be running, and its sweep moves chunks between objects.
       const { lost, times } = this.#listed;
       if (unread().length === 0 || (times > 1 && lost === this.#unusable)) break;
       await this.#listTails();
@@ -123,18 +123,18 @@ export class BackupRecords {
     for (const wanted of unread()) this.#mustNotBeArchived(wanted);
   }
 
-  /** Reads all that the backup has of one segment, also behind gaps. Returns whether there were none. */
+  /** Reads all available records of one segment, skipping gaps. Returns whether the segment was complete. */
   async readAroundGaps<W extends Wanted>(wanted: W, take: TakeRecords<W>): Promise<boolean> {
     for (let isWhole = true;; isWhole = false) {
       await this.read([wanted], take);
       if (wanted.position >= wanted.end) return isWhole;
-      const pieces = this.#piecesOf(wanted.id);
-      const next = pieces.rows(this.#isUsable).find((row) => pieces.fromOf(row) > wanted.position);
-      wanted.position = next === undefined ? wanted.end : pieces.fromOf(next);
+      const chunks = this.#chunksOf(wanted.id);
+      const next = chunks.rows(this.#isUsable).find((row) => chunks.fromOf(row) > wanted.position);
+      wanted.position = next === undefined ? wanted.end : chunks.fromOf(next);
     }
   }
 
-  /** Reads the manifest of a folded range; `null`: it is lost. @throws {ObjectStoreError} also if it is archived. */
+  /** Reads a folded range's manifest. Returns `null` if it is lost. @throws {ObjectStoreError} e.g. if archived. */
   async readRange(folded: Folded): Promise<RangeSegments | null> {
     const folders = [...new Set([folded.range.stored!, this.#backup.clusterId])];
     const names = folders.map((folder) => manifestObjectOf(folded, folder).name);
@@ -154,7 +154,7 @@ export class BackupRecords {
     return this.#lostRanges.has(keyOf(id));
   }
 
-  /** Returns those of which the backup lacks something, by the readable objects in its list and the indexes of the tail. */
+  /** Returns the ranges that the backup does not fully contain, judging by `listed` and the tail indexes. */
   async findMissing<W extends Wanted>(
     all: readonly W[],
     listed: ReadonlySet<string>,
@@ -165,8 +165,8 @@ export class BackupRecords {
       if (this.#objectsOf(wanted).some((name) => listed.has(name) && !this.lostObjects.has(name))) {
         return;
       }
-      const pieces = this.#piecesOf(wanted.id), last = pieces.cover(wanted, this.#isUsable).at(-1);
-      if ((last === undefined ? 0 : pieces.toOf(last)) >= wanted.end) return;
+      const chunks = this.#chunksOf(wanted.id), last = chunks.cover(wanted, this.#isUsable).at(-1);
+      if ((last === undefined ? 0 : chunks.toOf(last)) >= wanted.end) return;
       if ((await this.#partsInObject(wanted)).length > 0) return;
       this.#mustNotBeArchived(wanted);
       missing.push(wanted);
@@ -180,7 +180,7 @@ export class BackupRecords {
 
   #mustNotBeArchived(wanted: Wanted): void {
     const own = this.#objectsOf(wanted).find((name) => this.#archived.has(name));
-    // Nobody knows what an archived tail object has.
+    // The content of an archived tail object is unknown, so it may include the missing records.
     const isInTails = wanted.stored === null && wanted.id.generation === 0;
     const name = own ?? (isInTails ? this.#archived.keys().find(parseTailName) : undefined);
     if (name !== undefined) throw this.#archived.get(name);
@@ -201,19 +201,19 @@ export class BackupRecords {
     return [];
   }
 
-  /** Reads some objects at a time: the parts of all would take gigabytes. */
+  /** Reads the tail objects in batches, because planning all reads at once would use gigabytes of memory. */
   async #readTails<W extends Wanted>(all: readonly W[], take: TakeRecords<W>): Promise<void> {
     const covers = all.map((wanted) => {
-      const pieces = this.#piecesOf(wanted.id);
-      return { wanted, pieces, rows: pieces.cover(wanted, this.#isUsable).reverse() };
+      const chunks = this.#chunksOf(wanted.id);
+      return { wanted, chunks, rows: chunks.cover(wanted, this.#isUsable).reverse() };
     });
     const count = covers.reduce((sum, { rows }) => sum + rows.length, 0);
     const { length } = this.#objects, step = Math.ceil(length * SPAN_BATCH_SIZE / count);
     for (let first = 0; first < length; first += step) {
-      const next = covers.map(({ pieces, rows, wanted }) => {
+      const next = covers.map(({ chunks, rows, wanted }) => {
         const spans: Span[] = [];
-        while (rows.length > 0 && pieces.rankOf(rows.at(-1)!) < first + step) {
-          spans.push(pieces.spanOf(rows.pop()!));
+        while (rows.length > 0 && chunks.rankOf(rows.at(-1)!) < first + step) {
+          spans.push(chunks.spanOf(rows.pop()!));
         }
         return { wanted, spans };
       });
@@ -221,7 +221,7 @@ export class BackupRecords {
     }
   }
 
-  /** In the order of the objects, as far as that keeps the order of each segment. */
+  /** Returns the blocks to read, in object order where that preserves the order within each segment. */
   async #partsIn<W extends Wanted>(all: { wanted: W; spans: Span[] }[]): Promise<Part<W>[]> {
     const indexes = new Map<number, readonly Block[]>();
     const alone = all.flatMap(({ spans }) => spans).filter(({ block }) => block === null);
@@ -241,15 +241,15 @@ export class BackupRecords {
     return parts.sort((a, b) => a.turn - b.turn || (a.turn % 1 ? 0 : a.block.at - b.block.at));
   }
 
-  #piecesOf(id: SegmentId): TailChunks {
+  #chunksOf(id: SegmentId): TailChunks {
     const hasNone = id.generation > 0 || this.isLostRange(id);
-    return (hasNone ? undefined : this.#pieces.get(keyOf(id))) ?? new TailChunks();
+    return (hasNone ? undefined : this.#chunks.get(keyOf(id))) ?? new TailChunks();
   }
 
   readonly #isUsable = (rank: number): boolean =>
     !this.lostObjects.has(this.#objects[rank]!) && !this.#archived.has(this.#objects[rank]!);
 
-  /** Adds the tail objects that aren't known yet. */
+  /** Lists the tail objects, and indexes the new ones. */
   async #listTails(): Promise<void> {
     const { clusterId, store } = this.#backup, known = new Set(this.#objects);
     this.#listed = { times: this.#listed.times + 1, lost: this.#unusable };
@@ -260,17 +260,17 @@ export class BackupRecords {
     const added = [...names].filter((name) => !known.has(name));
     const add = (id: Pick<SegmentId, "partition" | "segment">, span: Span) => {
       if (!this.#isNeeded(id, span.from)) return;
-      if (!this.#pieces.has(keyOf(id))) this.#pieces.set(keyOf(id), new TailChunks());
-      this.#pieces.get(keyOf(id))!.add(span);
+      if (!this.#chunks.has(keyOf(id))) this.#chunks.set(keyOf(id), new TailChunks());
+      this.#chunks.get(keyOf(id))!.add(span);
     };
     await forEachConcurrently(added, async (object) => {
       const rank = this.#objects.push(object) - 1, name = parseTailName(object);
       if (name === null) return;
-      if (name.kind === "pieces") return add(name.piece, { ...name.piece, rank, block: null });
+      if (name.kind === "pieces") return add(name.chunk, { ...name.chunk, rank, block: null });
       const read = () => readTailIndex(this.#backup, object);
-      // The tails of an older moment may be in other objects by now.
-      const pieces = await this.#unlessLost(object, read, { mayBeMissing: !inList.has(object) });
-      for (const block of pieces ?? []) {
+      // The tail objects of an older restore point may since have been consolidated into others.
+      const chunks = await this.#unlessLost(object, read, { mayBeMissing: !inList.has(object) });
+      for (const block of chunks ?? []) {
         add(block, { rank, block, from: block.position, to: block.position + block.count });
       }
     }, REQUEST_LIMIT);
@@ -302,7 +302,7 @@ export class BackupRecords {
     read: () => Promise<T>,
     { mayBeMissing = false } = {},
   ): Promise<T | null> {
-    for (let isRepeated = false; !this.lostObjects.has(object); isRepeated = true) {
+    for (let isRetry = false; !this.lostObjects.has(object); isRetry = true) {
       try {
         return await read();
       } catch (error) {
@@ -311,18 +311,18 @@ export class BackupRecords {
           break;
         }
         const isMissing = isObjectStoreError(error, "missing");
-        const isDamaged = error instanceof MalformedError || isObjectStoreError(error, "invalid");
-        if (!isMissing && !isDamaged) throw error;
+        const isCorrupt = error instanceof MalformedError || isObjectStoreError(error, "invalid");
+        if (!isMissing && !isCorrupt) throw error;
         if (isMissing && mayBeMissing) break;
         if (error instanceof DigestMismatchError) this.#tampered.add(object);
-        if (isMissing || isRepeated) this.lostObjects.add(object);
+        if (isMissing || isRetry) this.lostObjects.add(object);
       }
     }
     return null;
   }
 }
 
-/** Numbers of segments are never used twice for a name. */
+/** The key is unique, because a partition name never reuses a segment number. */
 function keyOf({ partition, segment }: Pick<SegmentId, "partition" | "segment">): string {
   return `${partition} ${segment}`;
 }
@@ -333,7 +333,7 @@ function partsOf<W extends Wanted>(wanted: W, object: string, blocks: readonly B
     .map((block) => ({ wanted, object, block }));
 }
 
-/** Joins parts that are near each other in one object. */
+/** Coalesces nearby blocks of the same object into requests. */
 function requestsFor<W>(parts: readonly Part<W>[]): Part<W>[][] {
   const requests: Part<W>[][] = [];
   for (const part of parts) {
@@ -346,7 +346,7 @@ function requestsFor<W>(parts: readonly Part<W>[]): Part<W>[][] {
   return requests;
 }
 
-/** The whole records of a block that are wanted next; `null`: it has none. */
+/** Returns the block's records that continue the range, or `null` if there are none. */
 function nextRecords({ end, position }: Wanted, block: PlacedRecords): PlacedRecords | null {
   if (block.firstPosition === position && position + block.count <= end) return block;
   const reader = new RecordReader(block.bytes);

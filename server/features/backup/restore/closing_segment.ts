@@ -1,6 +1,6 @@
 /**
- * The segment that a restore adds to a partition. It has the producers, the ends of all transactions that were open, and
- * the queues. The next leader finds them there as after any seal.
+ * The closing segment that a restore appends to a partition. It contains the producer state, markers for all open
+ * transactions, and the queue state. The next leader loads them as it would after any seal.
  *
  * @module
  */
@@ -21,22 +21,22 @@ import {
   type ProducerTable,
 } from "../../../replication/segment/mod.ts";
 
-/** What a partition's restored segments end with. */
+/** The state to write into a closing segment. */
 export interface Closing {
-  /** Of the new segment. */
+  /** The number of the closing segment. */
   readonly number: number;
   readonly baseOffset: number;
   /** The shared cursor. */
   readonly cursor: number;
-  /** Read with `nowMs` 0; `null`: the partition knows no producers. */
+  /** The producer state, read with `nowMs` 0. `null` if the partition has none. */
   readonly producers: ProducerTable | null;
-  /** See {@link restoredQueues}. No bytes: it has no queues. */
+  /** See {@link restoredQueues}. Empty if the partition has no queues. */
   readonly queues: Uint8Array;
   readonly listsFrom: number | null;
   readonly isCommitted: (transaction: TransactionNumber) => boolean;
 }
 
-/** Returns the segment's records, and what the last control record says. There are none if the partition has neither producers nor queues. */
+/** Returns the segment's records and its final control state. There are no records without producers or queues. */
 export function encodeClosing(
   { baseOffset, cursor, isCommitted, listsFrom, number, producers: table, queues }: Closing,
   { crc32c, wallMs: timestampMs }: { crc32c: Crc32c; wallMs: number },
@@ -51,7 +51,7 @@ export function encodeClosing(
     table.allowGaps();
     add(encodeTable(control, { table, position: 0, nowMs: 0 }));
   }
-  // ⛔ M3. Nothing stays open: no coordinator would end a transaction that has begun after the moment.
+  // ⛔ M3. End every open transaction. The restored coordinator has no record of those that started after its state.
   for (const { openFrom, ...open } of [...table?.openTransactions() ?? []]) {
     const end = { ...open, isCommit: isCommitted(open.transaction) };
     const offset = baseOffset + records.entryCount;
@@ -77,10 +77,10 @@ export function encodeClosing(
 }
 
 /**
- * The queues of a record, with all messages free that workers had taken. Delayed ones keep their dates.
+ * Returns the queue state with all acquired messages released. Delayed messages keep their due times.
  *
- * @param options.atEnd Queues that begin at the partition's end. If the record lacks one, it begins at `endOffset`: at the
- * restored end it would skip what has come during the round.
+ * @param options.atEnd Queues that start at the high watermark. One that is not in the record starts at `endOffset`.
+ * Starting it at the restored end would skip the messages that arrived during the backup cycle.
  */
 export function restoredQueues(
   record: Uint8Array,

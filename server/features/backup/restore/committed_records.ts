@@ -1,8 +1,8 @@
 /**
- * Reads the committed messages of a partition from a backup, as plain batches and gaps.
+ * Reads a partition's committed messages from a backup, as non-transactional batches and gap records.
  *
- * A transactional batch belongs to the next marker of its producer. So from the first such batch on, everything is read
- * twice: first to find the markers.
+ * The outcome of a transactional batch is determined by its producer's next transaction marker. From the first such
+ * batch onward, the data is therefore read twice, and the first pass only finds the markers.
  *
  * @module
  */
@@ -23,14 +23,14 @@ import { stepIn } from "../../../replication/segment/mod.ts";
 import { inBatches } from "./folded_ranges.ts";
 import type { RestorePlan, SegmentToRestore } from "./plan.ts";
 
-/** Records without control records. `firstOffset` is that in the partition. */
+/** Log records, excluding control records. `firstOffset` is a partition offset. */
 export interface CommittedRecords extends RecordBatch {
   readonly firstOffset: number;
 }
 
 /**
- * Reads adjacent segments of one partition, in order. What the backup lacks is skipped, and so are transactions whose end
- * may be there. Messages before the offset `deleteRecordsOffset` become a gap.
+ * Reads adjacent segments of one partition in order. Skips missing data, and transactions whose marker may be in it.
+ * Messages below `deleteRecordsOffset` become a gap.
  */
 export async function readCommitted(
   plan: RestorePlan,
@@ -47,7 +47,7 @@ export async function readCommitted(
     for (let offset = firstOffset; reader.next(); offset += reader.offsets) {
       const { largestTimestampMs: timestampMs, offsets: messages } = reader;
       const isShown = reader.isBatch && offset + messages > deleteRecordsOffset &&
-        !outcomes.isHidden(reader, offset);
+        !outcomes.isAborted(reader, offset);
       const stays = ({ place }: BatchReader) => offset + place >= deleteRecordsOffset;
       const kept = !isShown
         ? null
@@ -61,14 +61,14 @@ export async function readCommitted(
     const { count, entryCount } = out;
     if (count > 0) await take({ bytes: out.bytes, count, entryCount, firstOffset });
   };
-  /** Where the second reading begins. */
+  /** The start of the second pass. */
   let again: { number: number; position: number } | undefined;
   const unread = segments.map((wanted) => ({ ...wanted }));
   for await (const batch of inBatches(plan, segments)) {
     for (const wanted of batch) {
       await records.readAroundGaps(wanted, async (_, some) => {
         const offset = wanted.id.baseOffset + some.firstOffset;
-        outcomes.note(some.bytes, offset);
+        outcomes.scan(some.bytes, offset);
         if (!outcomes.hasTransactions) await pass(some, offset);
         else again ??= { number: wanted.id.segment, position: some.firstPosition };
       });
@@ -87,18 +87,18 @@ export async function readCommitted(
   }
 }
 
-/** Which transactional batches are not committed. */
+/** Tracks the offset ranges of transactions that did not commit. */
 class Outcomes {
   hasTransactions = false;
-  /** By producer. `transaction`: `null` if its beginning wasn't read. */
+  /** Open transactions, by producer id. `transaction` is `null` if its start was not read. */
   readonly #open: Map<bigint, { first: number; transaction: TransactionNumber | null }> = new Map();
-  /** By producer, in order, and how many of them the second reading has passed. */
-  readonly #hidden: Map<bigint, { ranges: [first: number, end: number][]; passed: number }> =
+  /** Aborted ranges in offset order, by producer id. `passed` counts those that the second pass has passed. */
+  readonly #aborted: Map<bigint, { ranges: [first: number, end: number][]; passed: number }> =
     new Map();
   #end = 0;
 
-  /** For the records of the first reading. */
-  note(bytes: Uint8Array, offset: number): void {
+  /** Processes the records of the first pass. */
+  scan(bytes: Uint8Array, offset: number): void {
     if (offset > this.#end) this.endAll(() => false);
     const reader = new RecordReader(bytes);
     for (this.#end = offset; reader.next(); this.#end += reader.offsets) {
@@ -112,14 +112,14 @@ class Outcomes {
     }
   }
 
-  /** Ends the transactions that are open here. */
+  /** Ends all open transactions. */
   endAll(isCommitted: (transaction: TransactionNumber | null) => boolean): void {
     for (const [id, { transaction }] of this.#open) this.#close(id, isCommitted(transaction));
   }
 
-  /** For the batches of the second reading. */
-  isHidden(batch: RecordReader, offset: number): boolean {
-    const hidden = this.#hidden.get(producerOf(batch) ?? -1n);
+  /** Whether a batch belongs to an aborted transaction. Call it in the second pass. */
+  isAborted(batch: RecordReader, offset: number): boolean {
+    const hidden = this.#aborted.get(producerOf(batch) ?? -1n);
     if (hidden === undefined) return false;
     while ((hidden.ranges[hidden.passed]?.[1] ?? Infinity) <= offset) hidden.passed++;
     return (hidden.ranges[hidden.passed]?.[0] ?? Infinity) <= offset;
@@ -129,12 +129,12 @@ class Outcomes {
     const open = this.#open.get(producer);
     this.#open.delete(producer);
     if (isCommit || open === undefined) return;
-    if (!this.#hidden.has(producer)) this.#hidden.set(producer, { ranges: [], passed: 0 });
-    this.#hidden.get(producer)!.ranges.push([open.first, this.#end]);
+    if (!this.#aborted.has(producer)) this.#aborted.set(producer, { ranges: [], passed: 0 });
+    this.#aborted.get(producer)!.ranges.push([open.first, this.#end]);
   }
 }
 
-/** Of a transactional batch or a marker; `null`: it is another record. */
+/** Returns the producer id of a transactional batch or a marker, or `null` for any other record. */
 function producerOf({ bytes, end, isControl, start }: RecordReader): bigint | null {
   const isInside = !isControl && start < end && isTransactionalBatch(bytes, start);
   return isInside ? producerIdOf(bytes, start) : null;

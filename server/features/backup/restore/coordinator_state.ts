@@ -1,7 +1,7 @@
 /**
- * What the topic of cursors said at a moment: the positions of groups, and which transactions were decided.
+ * The state of the offsets topic at a restore point: committed offsets and transaction outcomes.
  *
- * A restore doesn't copy this topic. It writes the newest entry of each key into a new one, since most of them change.
+ * A restore does not copy this topic. Most values change, so it writes a new one with the latest value of each key.
  *
  * @module
  */
@@ -13,9 +13,9 @@ import {
   APPEND_BATCH_MESSAGES,
   encodeIdKey,
   encodeOffsetKey,
-  encodePosition,
-  GROUP_ITSELF,
-  type Move,
+  encodeOffsetValue,
+  GROUP_STATE,
+  type OffsetCommit,
   type OffsetTable,
   type PartitionIdentity,
   type StoredOffset,
@@ -23,29 +23,29 @@ import {
 import { KeyedMessages, ValueBatches } from "../../../records/mod.ts";
 import { TransactionalId } from "../../transactions/transactional_id.ts";
 
-/** An append ends with the entry that reaches this length, bytes. */
+/** Target size of one append, in bytes. */
 const APPEND_BYTES = 256 * 1024;
 
-/** What the new topic is written with. */
+/** Dependencies for writing the new offsets topic. */
 export interface RewriteParts {
   readonly clock: Clock;
   readonly random: Random;
   readonly crc32c: Crc32c;
-  /** Of the new cluster. */
+  /** Generates a producer id of the new cluster. */
   readonly newProducerId: () => bigint;
-  /** The offset after the partition's last restored message; `null`: it isn't restored. */
+  /** Returns the offset after the partition's last restored message, or `null` if it is not restored. */
   readonly endOf: (partition: PartitionIdentity) => number | null;
 }
 
-/** The state of the coordinator of groups and transactions. */
+/** The state of the group and transaction coordinators. */
 export class CoordinatorState {
   readonly #table: OffsetTable;
-  /** Transactions from this number on have begun after the moment. */
+  /** Transactions with this number or higher started after the restore point. */
   readonly #next: TransactionNumber;
-  /** The last transaction of each id, if it is open or committed. */
+  /** The last transaction of each transactional id, if it is open or committed. */
   readonly #last: Map<TransactionNumber, "open" | "committed"> = new Map();
 
-  /** @param next The number that a transaction would get whose entry follows those of the table. */
+  /** @param next The number of a transaction that would start directly after the table's last message. */
   constructor(table: OffsetTable, next: TransactionNumber) {
     this.#table = table;
     this.#next = next;
@@ -56,22 +56,22 @@ export class CoordinatorState {
     }
   }
 
-  /** The names of groups. */
+  /** Number of groups. */
   get groupCount(): number {
     return this.#table.names.size;
   }
 
-  /** Whether the transaction was committed or aborted at the moment. */
+  /** Whether the transaction was already committed or aborted at the restore point. */
   isDecided(transaction: TransactionNumber): boolean {
     return transaction < this.#next && this.#last.get(transaction) !== "open";
   }
 
-  /** For a transaction that is open in a partition: its id begins no other one before it has ended there. */
+  /** Whether a transaction that is open in a partition has committed. It is always the last one of its id. */
   isCommitted(transaction: TransactionNumber): boolean {
     return this.#last.get(transaction) === "committed";
   }
 
-  /** The records of the new topic. Each is valid until the next one is asked for. */
+  /** Yields the records of the new topic. Each batch is valid only until the next iteration. */
   *rewritten(parts: RewriteParts): Iterable<RecordBatch> {
     const wallMs = Math.round(parts.clock.wallMs());
     const batches = new ValueBatches(parts);
@@ -87,10 +87,10 @@ export class CoordinatorState {
 
   *#entries(parts: RewriteParts, wallMs: number): Iterable<[Uint8Array, Uint8Array | null]> {
     const table = this.#table;
-    for (const position of table.places()) {
+    for (const position of table.entries()) {
       const move = restoredMove(position, { endOf: parts.endOf, wallMs });
       if (move === null) continue;
-      yield [encodeOffsetKey(move), encodePosition(move, table.names.get(move.cursor)!.owner)];
+      yield [encodeOffsetKey(move), encodeOffsetValue(move, table.names.get(move.groupId)!.owner)];
     }
     for (const [name, stored] of table.transactionalIds) {
       const id = TransactionalId.decode(name, stored);
@@ -100,19 +100,19 @@ export class CoordinatorState {
   }
 }
 
-/** `null`: its partition isn't restored. */
+/** Adjusts a committed offset for the new cluster. Returns `null` if its partition is not restored. */
 function restoredMove(
-  { cursor, note, offset, partition }: StoredOffset,
+  { groupId, commitMetadata, offset, partition }: StoredOffset,
   { endOf, wallMs }: Pick<RewriteParts, "endOf"> & { wallMs: number },
-): Move | null {
-  // ⛔ M8. Otherwise a cluster that was lost a week ago forgets all groups before their consumers are back.
-  const renewed = note && { ...note, committedMs: wallMs };
-  if (partition.name === GROUP_ITSELF.name) {
-    // Members join again, and so ask for the restored positions.
-    const metadata = JSON.stringify({ ...JSON.parse(note!.metadata), members: [] });
-    return { cursor, partition, offset, note: { ...renewed!, metadata } };
+): OffsetCommit | null {
+  // ⛔ M8. Reset the commit time. Otherwise restoring a week-old backup would expire all groups immediately.
+  const renewed = commitMetadata && { ...commitMetadata, committedMs: wallMs };
+  if (partition.name === GROUP_STATE.name) {
+    // Clear the members, so that consumers rejoin and fetch the restored offsets.
+    const metadata = JSON.stringify({ ...JSON.parse(commitMetadata!.metadata), members: [] });
+    return { groupId, partition, offset, commitMetadata: { ...renewed!, metadata } };
   }
   const end = endOf(partition);
-  // ⛔ Rule 10. A cursor behind the end would skip the next messages.
-  return end === null ? null : { cursor, partition, offset: Math.min(offset, end), note: renewed };
+  // ⛔ Rule 10. A committed offset beyond the end would skip new messages.
+  return end === null ? null : { groupId, partition, offset: Math.min(offset, end), commitMetadata: renewed };
 }

@@ -1,6 +1,6 @@
 /**
- * The folded ranges of a restore plan (`metadata/folds.ts`). A backup may have millions of segments in them, so readers hold
- * a few manifests at a time.
+ * Handles the folded ranges of a restore plan (`metadata/folds.ts`). They can contain millions of segments, so only a
+ * few manifests are in memory at a time.
  *
  * @module
  */
@@ -29,7 +29,7 @@ import {
 
 /** Maximum number of segments that a restore moves from manifests into the new cluster's metadata. */
 export const UNFOLDED_MAX = 500_000;
-/** Ranges that are checked at the same time. Each has its own requests, and a megabyte of names. */
+/** Number of ranges checked concurrently. Each makes its own requests and holds about 1 MB of names. */
 export const RANGE_CONCURRENCY = 16;
 
 /** A folded range of a plan. */
@@ -38,14 +38,14 @@ export interface PlannedRange {
   readonly range: FoldedRange;
 }
 
-/** Offsets that the moment has, and the backup lacks. */
+/** A range of offsets that belongs to the restore point but is missing from the backup. */
 export interface Hole {
   readonly partition: string;
   readonly firstOffset: number;
   readonly endOffset: number;
 }
 
-/** The ranges that the plan doesn't leave in the bucket. */
+/** Returns the ranges that the plan downloads instead of restoring in place. */
 export function downloadedRangesOf({ inBucket, partitions }: RestorePlan): PlannedRange[] {
   return partitions.flatMap(({ info: partition }) =>
     partition.segments.filter(isFolded).filter((range) => !inBucket?.has(range))
@@ -53,21 +53,21 @@ export function downloadedRangesOf({ inBucket, partitions }: RestorePlan): Plann
   );
 }
 
-/** Whether metadata has room for all segments that the plan downloads. */
+/** Whether all folded segments that the plan downloads fit into metadata. */
 export function isUnfoldable(plan: RestorePlan): boolean {
   const counts = downloadedRangesOf(plan).map(({ range }) => segmentCountOf(range));
   return counts.reduce((sum, count) => sum + count, 0) <= UNFOLDED_MAX;
 }
 
 /**
- * Replaces the ranges that are downloaded by their segments: metadata has an entry for each segment on a disk.
+ * Replaces the downloaded ranges with their segments, because each local segment needs its own metadata entry.
  *
- * @throws {RestoreError} if they are too many.
+ * @throws {RestoreError} if there are too many segments.
  */
 export async function unfoldDownloaded(plan: RestorePlan): Promise<void> {
   if (!isUnfoldable(plan)) {
     throw new RestoreError(
-      `the backup has more than ${UNFOLDED_MAX} offloaded segments, which is too many for the disks of one node. ` +
+      `the backup has more than ${UNFOLDED_MAX} offloaded segments, which is too many to download to one node. ` +
         "Leave them in the bucket with --download needed, or choose one topic with --topic <name>",
     );
   }
@@ -78,12 +78,12 @@ export async function unfoldDownloaded(plan: RestorePlan): Promise<void> {
   );
 }
 
-/** Replaces one range of the plan by its segments. */
+/** Replaces one range of the plan with its segments. */
 export async function unfold(plan: RestorePlan, folded: PlannedRange): Promise<void> {
   replaceEntries(folded.partition, { old: [folded.range], by: await segmentsOf(plan, folded) });
 }
 
-/** If the manifest is lost, the whole range is one segment that can't be read. */
+/** Returns a range's segments. If the manifest is lost, the whole range becomes one unreadable segment. */
 async function segmentsOf(
   { records }: RestorePlan,
   folded: PlannedRange,
@@ -94,7 +94,7 @@ async function segmentsOf(
   return [lost];
 }
 
-/** Yields the segments in their order, in batches: those of one range, or adjacent ones that aren't folded. */
+/** Yields the segments in order. Each batch is one folded range, or a run of unfolded segments. */
 export async function* inBatches(
   plan: RestorePlan,
   all: readonly SegmentToRestore[],
@@ -112,7 +112,7 @@ export async function* inBatches(
   if (plain.length > 0) yield plain;
 }
 
-/** Yields all segments that the backup must have. Those that aren't folded come together, since they share tail objects. */
+/** Yields all segments that the backup must contain. Unfolded ones form one batch, because they share tail objects. */
 export function expectedBatchesOf(plan: RestorePlan): AsyncGenerator<SegmentToRestore[]> {
   const rank = ({ segment }: SegmentToRestore) => Number(isFolded(segment));
   return inBatches(plan, expectedOf(plan).sort((a, b) => rank(a) - rank(b)));
@@ -126,16 +126,16 @@ async function wantedIn(
   return segments.map((segment) => segmentToRestore(planned, segment));
 }
 
-/** Returns the offsets of which the backup lacks some, by its lists, its manifests and the indexes of the tail. */
+/** Returns the offset ranges that are incomplete in the backup, judging by listings, manifests and tail indexes. */
 export async function findMissing(plan: RestorePlan): Promise<Hole[]> {
   const { backup: { clusterId, store }, partitions, records } = plan;
   const all = expectedOf(plan), plain = all.filter(({ segment }) => !isFolded(segment));
-  const noteIn = (listed: Set<string>) => ({ isArchived, name }: ObjectInfo) => {
+  const collectInto = (listed: Set<string>) => ({ isArchived, name }: ObjectInfo) => {
     if (!isArchived) listed.add(name);
   };
   const listed = new Set<string>(), infos = partitions.map(({ info }) => info);
   for (const folder of new Set([clusterId, ...plain.flatMap(({ stored }) => stored ?? [])])) {
-    await listUnfolded({ store, folder }, infos, noteIn(listed));
+    await listUnfolded({ store, folder }, infos, collectInto(listed));
   }
   const holes = holesOf(await records.findMissing(plain, listed));
   const ranges = all.filter(({ segment }) => isFolded(segment));
@@ -144,7 +144,7 @@ export async function findMissing(plan: RestorePlan): Promise<Hole[]> {
     const wanted = await wantedIn(plan, { planned, range });
     const span = { partition: planned.info, from: range.number, last: wanted.at(-1)!.segment };
     for (const folder of new Set([range.stored!, clusterId])) {
-      (await listEntries({ store, folder }, span)).forEach(noteIn(listed));
+      (await listEntries({ store, folder }, span)).forEach(collectInto(listed));
     }
     const missing = await records.findMissing(wanted, listed);
     holes.push(...holesOf(missing, { joins: true }));
@@ -152,7 +152,7 @@ export async function findMissing(plan: RestorePlan): Promise<Hole[]> {
   return holes;
 }
 
-/** The offsets of these segments. `joins`: adjacent ones become one hole. */
+/** Converts segments to holes. With `joins`, adjacent segments become one hole. */
 export function holesOf(missing: readonly SegmentToRestore[], { joins = false } = {}): Hole[] {
   const holes: Hole[] = [];
   const ordered = joins ? missing.toSorted((a, b) => a.id.segment - b.id.segment) : missing;

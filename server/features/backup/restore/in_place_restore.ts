@@ -1,6 +1,6 @@
 /**
- * A restore that serves before its data is copied: sealed segments stay where they are, as released ones. The new cluster
- * reads them in the old one's folder, and has the bucket copy them to its own (`backup/tiers.ts`).
+ * In-place restore, which serves clients before the data is copied. Sealed segments stay in the bucket as offloaded
+ * segments. The new cluster reads them from the old folder, and copies them to its own (`backup/tiers.ts`).
  *
  * @module
  */
@@ -25,14 +25,14 @@ import {
 } from "./folded_ranges.ts";
 import type { RestorePlan } from "./plan.ts";
 
-/** The backup repeats its requests by itself, and gives up before this time, milliseconds. */
+/** Read timeout, in milliseconds. The backup's own retries are exhausted before it expires. */
 const WAIT_MS_MAX = 3_600_000;
 
 /**
- * Returns a plan that downloads only the segments from each partition's first answer on, and those without an object.
+ * Returns a plan that downloads only the segments from each partition's first pass onward, and those without an object.
  *
- * ⛔ Only a listed object counts. What metadata says is `stored` may have expired since. Then the restore must look for pieces,
- * or say that there is a hole.
+ * ⛔ Trust only the listing. An object that metadata marks as `stored` may have expired. The restore must then use tail
+ * chunks, or report a hole.
  *
  * @throws {ObjectStoreError}
  */
@@ -53,15 +53,15 @@ export async function leavingInBucket(plan: RestorePlan): Promise<RestorePlan> {
   }
   const candidates: { segment: SegmentInfo; folder: string; name: string }[] = [];
   for (const { first, info } of partitions) {
-    // ⛔ The last one is cut at the moment's end, and its object is longer.
+    // ⛔ Exclude the last segment. It is truncated at the restore point, and its object is longer.
     for (const segment of isInternal(info.name) ? [] : info.segments.slice(0, -1)) {
       if (segment.number >= first.segment) break;
       if (isFolded(segment) || plan.records.isLostRange(segmentIdOf(info, segment))) continue;
-      // An earlier cluster's folder may be deleted as soon as its objects are copied.
+      // Prefer the backup's own folder. An earlier cluster's folder may be deleted once its objects are copied.
       const objectIn = (folder: string) =>
         listed.get(segmentObjectName(folder, segmentIdOf(info, segment)));
       const found = [clusterId, segment.stored ?? clusterId].filter(objectIn);
-      // An archive may take a day to give an object back. Only its readers wait for that.
+      // Accept an archived object. Retrieval can take a day, but only its consumers have to wait.
       const folder = found.find((folder) => !objectIn(folder)!.isArchived) ?? found[0];
       if (folder === undefined) continue;
       candidates.push({
@@ -82,8 +82,8 @@ export async function leavingInBucket(plan: RestorePlan): Promise<RestorePlan> {
 }
 
 /**
- * Returns the folded ranges that stay as they are. ⛔ A range that lacks an object is unfolded, so that only that segment
- * becomes a hole. If very many do, the others stay too, and the new cluster's verification reports them.
+ * Returns the ranges that stay folded. ⛔ A range with a missing object is unfolded, so that only that segment becomes
+ * a hole. Beyond {@link UNFOLDED_MAX}, such ranges stay folded, and the new cluster's verification reports them.
  */
 async function rangesLeftInBucket(
   plan: RestorePlan,
@@ -91,7 +91,7 @@ async function rangesLeftInBucket(
   const left = new Map<SegmentInfo, { stored: string; sha256: string }>();
   let unfolded = 0;
   await forEachConcurrently(downloadedRangesOf(plan), async (folded) => {
-    const { range } = folded, folder = await wholeFolderOf(plan, folded);
+    const { range } = folded, folder = await completeFolderOf(plan, folded);
     if (folder === null && (unfolded += segmentCountOf(range)) <= UNFOLDED_MAX) {
       await unfold(plan, folded);
     } else left.set(range, { stored: folder ?? range.stored!, sha256: range.sha256! });
@@ -99,8 +99,8 @@ async function rangesLeftInBucket(
   return left;
 }
 
-/** A folder that has the range's manifest and all its segments; `null`: there is none. */
-async function wholeFolderOf(
+/** Returns a folder that contains the range's manifest and all its segments, or `null` if there is none. */
+async function completeFolderOf(
   { backup }: RestorePlan,
   folded: PlannedRange,
 ): Promise<string | null> {
@@ -114,7 +114,7 @@ async function wholeFolderOf(
         listed.has(segmentObjectName(folder, segmentIdOf(partition, segment)));
       if (segments.all().every(isListed)) return folder;
     } catch (error) {
-      // As for a segment, only its readers wait for an archive.
+      // Accept an archived manifest, like an archived segment.
       if (isObjectStoreError(error, "archived") && folder === range.stored) return folder;
       if (!isUnusable(error)) throw error;
     }
@@ -122,7 +122,7 @@ async function wholeFolderOf(
   return null;
 }
 
-/** For an object that was uploaded after the restore point's metadata was read. `null`: it can't be used. */
+/** Reads the digest of an object uploaded after the restore point's metadata. Returns `null` if it is unusable. */
 async function digestOf({ backup }: RestorePlan, name: string): Promise<string | null> {
   try {
     return (await readSegmentIndex(backup, { name, sha256: null })).sha256;
@@ -132,7 +132,7 @@ async function digestOf({ backup }: RestorePlan, name: string): Promise<string |
   }
 }
 
-/** Opens the logs that are left in the bucket. They may know the producers and the queues. */
+/** Opens the segments that stay in the bucket. They may contain producer and queue state. */
 export function logsLeftInBucket({ backup, partitions }: RestorePlan, clock: Clock): StoredLogs {
   const state = { partitions: new Map(partitions.map(({ info }) => [info.name, info])) };
   const { crc32c, store } = backup;

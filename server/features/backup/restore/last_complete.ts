@@ -1,5 +1,5 @@
 /**
- * Finds the restore point to offer when the chosen one lacks an object, for example in a copy of the bucket that lags.
+ * Finds an earlier restore point to suggest when the selected one is incomplete, as in a lagging bucket replica.
  *
  * @module
  */
@@ -9,38 +9,38 @@ import { type Backup, CorruptRestorePointError, RestoreError } from "./backup.ts
 import { findMissing } from "./folded_ranges.ts";
 import { planRestore } from "./plan.ts";
 
-/** See {@link lastCompleteBefore}. */
+/** Parameters of {@link lastCompleteBefore}. */
 export interface Search {
-  /** The time of the restore point that was chosen, in milliseconds since 1970. */
+  /** The time of the selected restore point, in Unix milliseconds. */
   readonly timeMs: number;
-  /** Only this topic must be complete. */
+  /** If set, only this topic must be complete. */
   readonly topic?: string | undefined;
-  /** The chosen restore point is known to be unusable. */
-  readonly isDamaged?: boolean;
-  /** Objects that are known to be damaged. */
+  /** Whether the selected restore point is known to be unusable. */
+  readonly isCorrupt?: boolean;
+  /** Objects that are known to be corrupt. */
   readonly lostObjects?: ReadonlySet<string>;
 }
 
-/** `tooOld`: the topic didn't exist yet. */
+/** The result of checking one restore point. `tooOld` means that the topic did not exist yet. */
 type Finding = "complete" | "incomplete" | "tooOld";
 
 /**
- * Returns the time of the newest earlier restore point whose objects are all there. `null`: there is none, or the chosen one
- * lacks only what the cluster lacked too. It reads lists and indexes, and no messages.
+ * Returns the time of the latest earlier restore point that is complete. Returns `null` if there is none, or if the
+ * selected one lacks only data that the cluster had already lost. Reads only listings and indexes.
  *
- * A lost object affects every restore point from its upload on. So the search doubles its step and then bisects: a week has
- * 10,000 restore points, and it checks at most 28 of them.
+ * A lost object affects every restore point after its upload, so this is an exponential search. It checks at most 28 of
+ * a week's 10,000 restore points.
  *
  * @throws {ObjectStoreError}
  */
 export async function lastCompleteBefore(backup: Backup, search: Search): Promise<number | null> {
-  const times = backup.moments
+  const times = backup.restorePoints
     .filter(({ isWhole, timeMs }) =>
       timeMs === search.timeMs || (isWhole && timeMs < search.timeMs)
     )
     .map(({ timeMs }) => timeMs);
-  if (!search.isDamaged && await check(backup, search) !== "incomplete") return null;
-  // `high` is incomplete. `low` is not, or is −1.
+  if (!search.isCorrupt && await check(backup, search) !== "incomplete") return null;
+  // Invariant: `high` is incomplete, and `low` is either −1 or not incomplete.
   let low = -1, high = times.length - 1, foundMs: number | null = null;
   for (let step = 1; high - low > 1; step *= 2) {
     const at = low < 0 ? Math.max(0, high - step) : (low + high) >> 1;

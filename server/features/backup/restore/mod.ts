@@ -1,16 +1,15 @@
 /**
- * Brings back one moment of a backup (spec/DESIGN.md, "The bucket").
+ * Restores a cluster or a topic from one restore point of a backup (docs/internals/backup.md).
  *
- * - `backup.ts` finds the cluster and the moment, `backup_records.ts` reads the records of segments, with
- *   `tail_chunks.ts`.
- * - `plan.ts` works out what comes back. `coordinator_state.ts` has the groups, and decides the transactions.
+ * - `backup.ts` selects the cluster and the restore point. `backup_records.ts` and `tail_chunks.ts` read the records.
+ * - `plan.ts` determines what is restored. `coordinator_state.ts` has the groups and the transaction outcomes.
  * - `restore.ts` writes a data directory, with `restored_partition.ts`, `closing_segment.ts` and `restored_logs.ts`.
- * - `in_place_restore.ts` leaves the sealed segments out of the download.
- * - `folded_ranges.ts` reads the segments that manifests list.
- * - `last_complete.ts` finds an earlier restore point, if the chosen one lacks an object.
+ * - `in_place_restore.ts` excludes sealed segments from the download.
+ * - `folded_ranges.ts` reads the segments that are listed in manifests.
+ * - `last_complete.ts` finds an earlier restore point if the selected one is incomplete.
  * - `committed_records.ts` reads only the committed messages, for `walrus dump` and `walrus restore --as`.
  *
- * Uses `bucket/` and the formats of most other parts. No node loads it.
+ * Uses `features/backup` and the storage formats of most other components. A running node never loads it.
  *
  * @module
  */

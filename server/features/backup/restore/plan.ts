@@ -1,5 +1,5 @@
 /**
- * Works out what a moment brings back: which segments of each partition, and where the last one ends. It only reads.
+ * Plans a restore: which segments of each partition are restored, and where the last one ends. It only reads.
  *
  * @module
  */
@@ -8,10 +8,10 @@ import { RecordReader } from "../../../../storage/mod.ts";
 import { MalformedError } from "../../../../world/mod.ts";
 import { type ListedRestorePoint, readRestorePoint, readStateBefore } from "../restore_point.ts";
 import { mustBeValidState } from "../restore_point_checks.ts";
-import type { Answer, RestorePoint, RestorePointPartition } from "../restore_point_types.ts";
+import type { SurveyedEnd, RestorePoint, RestorePointPartition } from "../restore_point_types.ts";
 import { segmentIdOf } from "../names.ts";
 import { transactionNumber } from "../../../common/mod.ts";
-import { decodeEntry, INTERNAL_OFFSETS_TOPIC, OffsetTable } from "../../groups/offsets/mod.ts";
+import { decodeOffsetRecord, INTERNAL_OFFSETS_TOPIC, OffsetTable } from "../../groups/offsets/mod.ts";
 import { messagesOf } from "../../../records/mod.ts";
 import {
   type Change,
@@ -32,54 +32,54 @@ import { BackupRecords, type Wanted } from "./backup_records.ts";
 import { CoordinatorState } from "./coordinator_state.ts";
 
 /**
- * ⛔ Rule 8. New segments skip so many numbers. Otherwise a client knows the leader epoch 58, is told 57, and keeps asking
- * the dead leader.
+ * Number of segment numbers that a restore skips. ⛔ Rule 8. Otherwise a client that has seen leader epoch 58 would
+ * ignore metadata with epoch 57, and keep connecting to the old leader.
  */
 export const SKIPPED_SEGMENTS = 1000;
 
-/** What comes back of one partition. */
+/** The restore plan for one partition. */
 export interface PlannedPartition {
   /**
-   * As metadata had it before step 1, with the segments that have begun since. All of them are sealed, the last one where the
-   * moment ends. What only that one's records can tell is missing. `cursor` and `queuesSegment` are as before the segment
-   * of the first answer.
+   * The partition's metadata before step 1 of the survey, plus the segments started since. All are sealed, the last one
+   * at the restore point. Fields derived from that segment's records are not set. `cursor` and `queuesSegment` have
+   * their values from before the segment of the first pass.
    */
   readonly info: PartitionInfo;
   /** The offset after its last message. */
   endOffset: number;
-  /** Up to here its queues and its shared cursor count. */
-  readonly first: Answer;
+  /** The end found by the first pass. Queues and the shared cursor are restored as of this position. */
+  readonly first: SurveyedEnd;
   /** The number of its first new segment. */
   readonly nextSegment: number;
-  /** `silent`: it is older than the rest. `excluded`: its topic is not backed up, and comes back empty. */
+  /** `silent`: the partition was unresponsive and is stale. `excluded`: it is not backed up, and is restored empty. */
   readonly status: "whole" | "silent" | "excluded";
 }
 
-/** What a restore will do. Use it once. */
+/** A restore plan. Executing it modifies it, so it can be used only once. */
 export interface RestorePlan {
   readonly backup: Backup;
-  readonly moment: RestorePoint;
+  readonly restorePoint: RestorePoint;
   readonly records: BackupRecords;
-  /** Topics, users and settings. Its partitions are replaced by those below. */
+  /** Topics, users and settings. Its partitions are replaced by `partitions`. */
   readonly state: MetadataState;
-  /** Without the topic of cursors. */
+  /** All partitions except the offsets topic. */
   readonly partitions: readonly PlannedPartition[];
-  /** The topic of cursors; `null`: there is none. */
+  /** The offsets topic, or `null` if there is none. */
   readonly cursors: PlannedPartition | null;
   readonly coordinator: CoordinatorState;
-  /** Segments of the topic of cursors that the backup lacks in part. Positions may be older, and transactions aborted. */
+  /** Number of incomplete segments of the offsets topic. If any, offsets may be stale and transactions aborted. */
   readonly lostOffsetsSegments: number;
-  /** The segments that are not downloaded, with their objects: see `in_place_restore.ts`. Default: none. */
+  /** The segments that are restored in place, with their objects (`in_place_restore.ts`). Default: none. */
   readonly inBucket?: ReadonlyMap<SegmentInfo, { stored: string; sha256: string }>;
-  /** Payload bytes of all other segments, about. */
+  /** Approximate payload bytes to download. */
   readonly bytes: number;
 }
 
 /**
- * Reads a moment, its metadata, and the topic of cursors.
+ * Plans a restore from a restore point, its metadata and the offsets topic.
  *
  * @param options.atMs See {@link Backup.restorePointAt}.
- * @param options.topic Only this one comes back.
+ * @param options.topic If set, only this topic is restored.
  * @throws {RestoreError | ObjectStoreError}
  */
 export async function planRestore(
@@ -98,23 +98,23 @@ async function planListed(
     hasTime: boolean;
   },
 ): Promise<RestorePlan> {
-  const { moment, state } = await readMetadata(backup, listed);
-  const round = replayRound(state, moment);
+  const { restorePoint, state } = await readMetadata(backup, listed);
+  const cycle = replayCycle(state, restorePoint);
   if (topic !== undefined) {
-    await mustMatchRequest(backup, { moment, state, topic, hasTime });
+    await mustMatchRequest(backup, { restorePoint, state, topic, hasTime });
     keepOnly(state, topic);
   }
-  const newest = await newestSegments(backup, moment);
-  const answers = new Map(moment.partitions.map((answered) => [answered.name, answered]));
+  const newest = await newestSegments(backup, restorePoint);
+  const ends = new Map(restorePoint.partitions.map((surveyed) => [surveyed.name, surveyed]));
   const all = [...state.partitions.values()].map((now) => {
     const last = Math.max(openSegmentOf(now).number, newest.get(now.name) ?? 0);
-    const planned = planPartition(now, { round, answered: answers.get(now.name), moment });
+    const planned = planPartition(now, { cycle, surveyed: ends.get(now.name), restorePoint });
     return { ...planned, nextSegment: last + SKIPPED_SEGMENTS };
   });
   const records = new BackupRecords(backup, {
-    tails: moment.tails.map((name) => `${backup.clusterId}/${name}`),
+    tails: restorePoint.tails.map((name) => `${backup.clusterId}/${name}`),
     isNeeded({ partition, segment }, from) {
-      const end = state.partitions.has(partition) ? answers.get(partition)?.second : undefined;
+      const end = state.partitions.has(partition) ? ends.get(partition)?.second : undefined;
       return end !== undefined && (segment - end.segment || from - end.position) < 0;
     },
   });
@@ -125,7 +125,7 @@ async function planListed(
   const bytes = partitions.reduce((sum, planned) => sum + bytesOf(planned), 0);
   return {
     backup,
-    moment,
+    restorePoint,
     records,
     state,
     partitions,
@@ -136,7 +136,7 @@ async function planListed(
   };
 }
 
-/** Payload bytes of a partition, about. */
+/** Returns the approximate payload bytes of a partition. */
 export function bytesOf({ info }: PlannedPartition): number {
   return info.segments.reduce((sum, { bytes }) => sum + bytes!, 0);
 }
@@ -147,12 +147,12 @@ export interface SegmentToRestore extends Wanted {
   readonly segment: SegmentInfo;
 }
 
-/** All records of the partition's entries. ⛔ A folded range can't be read as it is: see `folded_ranges.ts`. */
+/** Returns a read range for each segment. ⛔ Folded ranges must be expanded before reading (`folded_ranges.ts`). */
 export function wantedOf(planned: PlannedPartition): SegmentToRestore[] {
   return planned.info.segments.map((segment) => segmentToRestore(planned, segment));
 }
 
-/** All records of one segment. */
+/** Returns the read range that covers one segment. */
 export function segmentToRestore(
   planned: PlannedPartition,
   segment: SegmentInfo,
@@ -168,7 +168,7 @@ export function segmentToRestore(
   };
 }
 
-/** The segments that the backup must have. A hole that the cluster had is no fault of its backup. */
+/** Returns the segments that the backup must contain. Holes that already existed in the cluster are excluded. */
 export function expectedOf({ partitions }: RestorePlan): SegmentToRestore[] {
   return partitions.flatMap(wantedOf).filter(({ segment }) => !isHole(segment));
 }
@@ -176,18 +176,18 @@ export function expectedOf({ partitions }: RestorePlan): SegmentToRestore[] {
 async function readMetadata(
   backup: Backup,
   { name, timeMs }: ListedRestorePoint,
-): Promise<{ moment: RestorePoint; state: MetadataState }> {
-  const moment = await readRestorePoint(backup, name);
-  // Otherwise a copy of an old restore point could pass for the newest one.
-  if (moment.timeMs !== timeMs) {
-    throw new MalformedError(`The object ${name} has the content of ${isoText(moment.timeMs)}.`);
+): Promise<{ restorePoint: RestorePoint; state: MetadataState }> {
+  const restorePoint = await readRestorePoint(backup, name);
+  // Compare the times, so that a renamed old restore point cannot pose as the latest.
+  if (restorePoint.timeMs !== timeMs) {
+    throw new MalformedError(`The object ${name} is the restore point of ${isoText(restorePoint.timeMs)}.`);
   }
-  return { moment, state: await readStateBefore(backup, { folder: backup.clusterId, moment }) };
+  return { restorePoint, state: await readStateBefore(backup, { folder: backup.clusterId, restorePoint }) };
 }
 
-/** What metadata said of segments during the round. Both are by {@link keyOf}. */
-interface Round {
-  /** Each partition before step 1, or when it was created. */
+/** Segment metadata observed during the backup cycle. Both maps use {@link keyOf}. */
+interface CycleMetadata {
+  /** Each partition's state before step 1, or at its creation if that was later. */
   readonly before: Map<string, PartitionInfo>;
   readonly seals: Map<string, CommandOf<"sealSegment">>;
 }
@@ -196,32 +196,32 @@ function keyOf(partition: string, segment: number): string {
   return `${partition} ${segment}`;
 }
 
-/** Takes the state from before step 1 to step 3. */
-function replayRound(state: MetadataState, { commands, indexBefore }: RestorePoint): Round {
-  const round: Round = { before: new Map(), seals: new Map() };
-  const note = (partition: PartitionInfo | undefined) => {
+/** Replays the cycle's commands, which advances `state` from before step 1 to step 3. */
+function replayCycle(state: MetadataState, { commands, indexBefore }: RestorePoint): CycleMetadata {
+  const cycle: CycleMetadata = { before: new Map(), seals: new Map() };
+  const capture = (partition: PartitionInfo | undefined) => {
     const key = partition && keyOf(partition.name, partition.topicEpoch);
-    if (key === undefined || round.before.has(key)) return;
+    if (key === undefined || cycle.before.has(key)) return;
     const segments = partition!.segments.map((segment) => ({ ...segment }));
-    round.before.set(key, { ...partition!, segments });
+    cycle.before.set(key, { ...partition!, segments });
   };
-  state.partitions.forEach(note);
+  state.partitions.forEach(capture);
   for (const { bytes } of commands.filter(({ index }) => index > indexBefore)) {
     const command = decodeCommand(bytes), changes: Change[] = [];
     if (state.apply(command, changes).ok && command.kind === "sealSegment") {
-      round.seals.set(keyOf(command.partition, command.segment), command);
+      cycle.seals.set(keyOf(command.partition, command.segment), command);
     }
     for (const change of changes) {
-      if (change.kind === "partition") note(state.partitions.get(change.partition));
+      if (change.kind === "partition") capture(state.partitions.get(change.partition));
     }
   }
   mustBeValidState(state);
-  return round;
+  return cycle;
 }
 
 /**
- * A producer that still runs creates a deleted topic again at once. So without a time, the newest topic of that name may
- * not be the one that is meant.
+ * Checks that the restore point contains the requested topic. A running producer recreates a deleted topic immediately,
+ * so without `--at`, the latest topic with that name may not be the intended one.
  *
  * @throws {RestoreError}
  */
@@ -229,40 +229,40 @@ async function mustMatchRequest(
   backup: Backup,
   { hasTime, ...asked }: RequestedTopic & { hasTime: boolean },
 ): Promise<void> {
-  const { moment, state, topic } = asked, time = isoText(moment.timeMs);
+  const { restorePoint, state, topic } = asked, time = isoText(restorePoint.timeMs);
   const isThere = state.topics.has(topic) && !isInternal(topic);
   if (isThere && hasTime) return;
   const lastMs = await beforeDeletion(backup, asked);
   if (isThere && lastMs === null) return;
-  const last = lastMs !== null && `The last moment that has it is --at ${isoText(lastMs)}`;
+  const last = lastMs !== null && `The last restore point with it is --at ${isoText(lastMs)}`;
   throw new RestoreError(
     isThere
-      ? `${topic} was deleted, and another topic has its name now. ${last}, and the new one is --at ${time}`
+      ? `${topic} was deleted and recreated. ${last}, and the new topic is in --at ${time}`
       : last
-      ? `there was no topic ${topic} at ${time}: it was deleted. ${last}`
-      : `there was no topic ${topic} at ${time}. --dry-run lists the topics, also with --at`,
+      ? `topic ${topic} did not exist at ${time}: it was deleted. ${last}`
+      : `topic ${topic} did not exist at ${time}. Use --dry-run to list the topics of a restore point`,
   );
 }
 
 interface RequestedTopic {
   readonly topic: string;
-  readonly moment: RestorePoint;
+  readonly restorePoint: RestorePoint;
   readonly state: MetadataState;
 }
 
-/** The time of the last moment with the topic of this name that was deleted last; `null`: none has it. */
+/** Returns the time of the last restore point before the topic's latest deletion, or `null` if none contains it. */
 async function beforeDeletion(
   backup: Backup,
-  { moment, state, topic }: RequestedTopic,
+  { restorePoint, state, topic }: RequestedTopic,
 ): Promise<number | null> {
-  const next = state.deleted.get(topic), { moments } = backup;
+  const next = state.deleted.get(topic), { restorePoints } = backup;
   if (next === undefined) return null;
-  let low = 0, high = moments.findIndex(({ timeMs }) => timeMs === moment.timeMs);
+  let low = 0, high = restorePoints.findIndex(({ timeMs }) => timeMs === restorePoint.timeMs);
   let lastMs: number | null = null;
   while (low < high) {
-    const middle = (low + high) >> 1, { timeMs } = moments[middle]!;
-    const then = await withUntrusted(timeMs, () => readMetadata(backup, moments[middle]!));
-    replayRound(then.state, then.moment);
+    const middle = (low + high) >> 1, { timeMs } = restorePoints[middle]!;
+    const then = await withUntrusted(timeMs, () => readMetadata(backup, restorePoints[middle]!));
+    replayCycle(then.state, then.restorePoint);
     if (then.state.deleted.get(topic) === next) high = middle;
     else [low, lastMs] = [middle + 1, then.state.topics.has(topic) ? timeMs : null];
   }
@@ -276,11 +276,11 @@ function keepOnly(state: MetadataState, topic: string): void {
   }
 }
 
-/** The last segment of each partition that the backup knows: clients may know it, too. */
-async function newestSegments(backup: Backup, moment: RestorePoint): Promise<Map<string, number>> {
-  const { name, timeMs } = backup.moments.at(-1)!;
-  // It may be damaged, and the reason for `--at`.
-  const newest = timeMs === moment.timeMs
+/** Returns each partition's highest segment number in the backup, which clients may have seen as a leader epoch. */
+async function newestSegments(backup: Backup, restorePoint: RestorePoint): Promise<Map<string, number>> {
+  const { name, timeMs } = backup.restorePoints.at(-1)!;
+  // Ignore errors. A corrupt latest restore point may be the reason for `--at`.
+  const newest = timeMs === restorePoint.timeMs
     ? null
     : await readRestorePoint(backup, name).catch(() => null);
   const ends = newest?.partitions.filter(({ second }) =>
@@ -290,33 +290,33 @@ async function newestSegments(backup: Backup, moment: RestorePoint): Promise<Map
 }
 
 /**
- * ⛔ M6. The segments are those from before step 1, and those that began since. Otherwise:
+ * ⛔ M6. Uses the segments from before step 1, plus those started since. With the segments of step 3, this could happen:
  *
- * 1. The topic of cursors is asked.
- * 2. `billing` commits 200, and compaction removes its 100.
- * 3. Step 3 reads metadata. Restored: neither of them.
+ * 1. The offsets topic is surveyed.
+ * 2. The group `billing` commits offset 200, and compaction removes its earlier commit of 100.
+ * 3. Step 3 reads metadata. Neither commit is restored.
  */
 function planPartition(
   now: PartitionInfo,
-  { answered, moment, round }: {
-    answered: RestorePointPartition | undefined;
-    moment: RestorePoint;
-    round: Round;
+  { surveyed, restorePoint, cycle }: {
+    surveyed: RestorePointPartition | undefined;
+    restorePoint: RestorePoint;
+    cycle: CycleMetadata;
   },
 ): Omit<PlannedPartition, "nextSegment"> {
-  const info = round.before.get(keyOf(now.name, now.topicEpoch))!;
-  if (answered === undefined) {
+  const info = cycle.before.get(keyOf(now.name, now.topicEpoch))!;
+  if (surveyed === undefined) {
     const { baseOffset: endOffset, number: segment } = openSegmentOf(now);
     const first = { segment, position: 0, offset: 0 };
     const empty = { ...info, segments: [], producersSegment: null, queuesSegment: null };
     return { info: empty, endOffset, first, status: "excluded" };
   }
-  const { first, firstSegment, second } = answered, { segments } = info;
+  const { first, firstSegment, second } = surveyed, { segments } = info;
   for (let open = segments.at(-1)!; open.number < second.segment; open = segments.at(-1)!) {
-    const seal = round.seals.get(keyOf(info.name, open.number));
+    const seal = cycle.seals.get(keyOf(info.name, open.number));
     if (seal === undefined) {
       throw new MalformedError(
-        `${info.name} ends in segment ${second.segment}, which its metadata lacks.`,
+        `${info.name} ends in segment ${second.segment}, which is missing from its metadata.`,
       );
     }
     const { abortedFrom, bytes, count, length, mayHaveLost, sealedMs, timestampMsMax } = seal;
@@ -334,7 +334,7 @@ function planPartition(
     }
     if (count === 0 && !seal.hasProducers && !seal.hasQueues) segments.splice(-2, 1);
   }
-  // A silent partition may end in a segment that was sealed before the round.
+  // An unresponsive partition may end in a segment that was sealed before the cycle.
   const at = segments.findIndex(({ number }) => number >= second.segment);
   const last = segments[at]!, isCut = last.number === second.segment;
   segments.length = at + 1;
@@ -342,33 +342,33 @@ function planPartition(
     info,
     endOffset: 0,
     first,
-    status: answered.isUnresponsive ? "silent" : "whole",
+    status: surveyed.isUnresponsive ? "silent" : "whole",
   } as const;
-  // The digest is that of another generation's object.
+  // The digest belongs to the object of a different generation.
   if (last.generation > 0) Object.assign(last, { stored: null, sha256: null });
   Object.assign(last, {
     generation: 0,
-    bytes: isCut ? answered.bytes : 0,
-    sealedMs: moment.timeMs,
+    bytes: isCut ? surveyed.bytes : 0,
+    sealedMs: restorePoint.timeMs,
   });
   endAt(planned, isCut ? second : { segment: last.number, position: 0, offset: 0 });
   segments.splice(0, segments.filter(({ number }) => number < firstSegment).length);
   return planned;
 }
 
-/** Lets the partition end here, in one of its segments. */
-function endAt(planned: Omit<PlannedPartition, "nextSegment">, end: Answer): void {
+/** Truncates the planned partition at `end`. */
+function endAt(planned: Omit<PlannedPartition, "nextSegment">, end: SurveyedEnd): void {
   const { info, info: { segments } } = planned;
   segments.length = segments.findIndex(({ number }) => number === end.segment) + 1;
   const last = segments.at(-1)!;
-  // A silent partition lacks messages from before the moment, too.
+  // An unresponsive partition also lacks messages from before the restore point.
   if (!last.mayHaveLost && planned.status === "whole") last.isTruncatedByRestore = true;
   Object.assign(last, { count: end.offset, length: end.position, mayHaveLost: true });
   planned.endOffset = last.baseOffset + end.offset;
   info.aborted = info.aborted.filter(({ segment }) => segment < end.segment);
 }
 
-/** Reads each segment after the one before, since the last entry of a key counts. */
+/** Reads the offsets topic. Segments are read sequentially, because the last value of each key wins. */
 async function readCoordinator(
   records: BackupRecords,
   cursors: PlannedPartition | null,
@@ -380,7 +380,7 @@ async function readCoordinator(
   for (const wanted of all) {
     const isWhole = await records.readAroundGaps(wanted, (_, { bytes, firstOffset }) => {
       const some = { bytes, firstOffset: wanted.id.baseOffset + firstOffset };
-      for (const message of messagesOf(some)) table.apply(decodeEntry(message), message.offset);
+      for (const message of messagesOf(some)) table.apply(decodeOffsetRecord(message), message.offset);
     });
     if (!isWhole) lostOffsetsSegments++;
   }
@@ -389,11 +389,11 @@ async function readCoordinator(
 }
 
 /**
- * ⛔ M3. Behind its first answer, a partition ends before the first commit that the topic of cursors doesn't know. Otherwise:
+ * ⛔ M3. Truncates each partition, after its first pass, at the first commit that the offsets topic lacks. Otherwise:
  *
- * 1. T is committed after step 2.
- * 2. In step 3 its marker is in `a`, and not yet in `b`.
- * 3. The restore aborts it in `b`: half of T is back.
+ * 1. Transaction T commits after step 2.
+ * 2. In step 3, its marker is in partition `a` but not yet in `b`.
+ * 3. The restore aborts T in `b`, so only half of T is restored.
  */
 async function truncateUnknownCommits(
   partitions: readonly PlannedPartition[],
@@ -403,8 +403,8 @@ async function truncateUnknownCommits(
     const { first } = planned;
     return wantedOf(planned).filter(({ id }) => id.segment >= first.segment).map((wanted) => {
       const position = wanted.id.segment === first.segment ? first.position : 0;
-      /** `step`: the last record, if it ends an unknown transaction and aborts nothing. `cut`: its marker has followed. */
-      return { ...wanted, position, step: null as Answer | null, cut: null as Answer | null };
+      // `step` is set while the previous record commits an unknown transaction. `cut` is set when its marker follows.
+      return { ...wanted, position, step: null as SurveyedEnd | null, cut: null as SurveyedEnd | null };
     });
   });
   await records.read(late, (wanted, { bytes, firstOffset: offset, firstPosition: position }) => {

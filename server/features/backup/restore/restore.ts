@@ -1,8 +1,8 @@
 /**
- * Writes a planned restore into a data directory. Its node is the only one of a new cluster, and holds all segments that
- * the plan doesn't leave in the bucket.
+ * Executes a restore plan into a data directory. The result is a new single-node cluster with all segments that are not
+ * restored in place.
  *
- * ⛔ The identity is written first and last. Until then it says that a restore is in progress, and no node starts with it.
+ * ⛔ The identity is written first and last. In between it marks the restore as in progress, so no node can start.
  *
  * @module
  */
@@ -37,10 +37,10 @@ import { type RestorePlan, SKIPPED_SEGMENTS } from "./plan.ts";
 import { RestoredLogs } from "./restored_logs.ts";
 import { RestoredPartition } from "./restored_partition.ts";
 
-/** Partitions that are closed at the same time: they share syncs. */
+/** Number of partitions closed concurrently, so that they share syncs. */
 const CLOSE_BATCH_SIZE = 64;
 
-/** Where a restore writes. The caller closes the disk. */
+/** The environment in which a restore writes. The caller closes the disk. */
 export interface RestoreWorld {
   readonly disk: Disk;
   readonly clock: Clock;
@@ -51,23 +51,24 @@ export interface RestoreWorld {
 /** Options of {@link restore}. */
 export interface RestoreOptions {
   readonly nodeId: number;
-  /** Bounds of the store, for tests. */
+  /** Overrides the log store's limits, for tests. */
   readonly limits?: Partial<StorageLimits> | undefined;
-  /** Called when more of `plan.bytes` is written, with the sum so far. */
+  /** Called with the number of `plan.bytes` written so far. */
   readonly onProgress?: (bytes: number) => void;
 }
 
-/** What a restore has made. */
+/** The result of a restore. */
 export interface Restored {
-  /** ⛔ Rule 8. A new one: if the old cluster comes back, neither writes or deletes in the other's folder. */
+  /** ⛔ Rule 8. The id is new, so that the old and the new cluster never write or delete in each other's folder. */
   readonly clusterId: string;
   readonly holes: readonly Hole[];
 }
 
 /**
- * The directory is empty, or a restore into it was interrupted. If that one had the same moment, its whole segments stay.
+ * Restores into an empty directory, or over an interrupted restore. Complete segments of an interrupted restore from
+ * the same restore point are reused.
  *
- * @throws {RestoreError} The directory has a node's data. Nothing was changed.
+ * @throws {RestoreError} if the directory contains a node's data. Nothing is modified in that case.
  * @throws {CorruptRestorePointError | ObjectStoreError | DiskError | DiskFullError}
  */
 export function restore(
@@ -75,7 +76,7 @@ export function restore(
   world: RestoreWorld,
   options: RestoreOptions,
 ): Promise<Restored> {
-  return withUntrusted(plan.moment.timeMs, () => writeDirectory(plan, world, options));
+  return withUntrusted(plan.restorePoint.timeMs, () => writeDirectory(plan, world, options));
 }
 
 async function writeDirectory(
@@ -86,12 +87,12 @@ async function writeDirectory(
   const { clock, disk, random } = world, { limits = {}, nodeId } = options;
   const earlier = await mustBeFree(disk);
   await unfoldDownloaded(plan);
-  const restoring = `${plan.backup.clusterId} ${plan.moment.timeMs}`;
+  const restoring = `${plan.backup.clusterId} ${plan.restorePoint.timeMs}`;
   const identity = newIdentity(nodeId, random);
   const { newProducerId } = foundOtherCluster(identity, { plan, random });
   const save = (fields: Partial<Identity>) =>
     new IdentityFile(disk, { ...identity, ...fields }).save();
-  // ⛔ It names the moment only when the logs of any other one are deleted.
+  // ⛔ Record the restore point only after the logs of any other restore point have been deleted.
   if (earlier !== restoring) await save({ restoring: "" });
   const store = await openLogStore({ ...world, crc: crc32c }, { limits });
   try {
@@ -128,12 +129,12 @@ async function writeDirectory(
   }
 }
 
-/** ⛔ M9. Gives the identity a cluster id whose producer ids differ from the old cluster's. Returns these. */
+/** ⛔ M9. Assigns a cluster id whose producer ids differ from the old cluster's. Returns their generator. */
 function foundOtherCluster(
   identity: Identity,
   { plan, random }: { plan: RestorePlan; random: Random },
 ): TransactionalProducerIds {
-  // The folder's name begins with the cluster's id.
+  // The folder name starts with the cluster id.
   const old = new TransactionalProducerIds(plan.backup.clusterId.split(".")[0]!, random);
   for (;;) {
     bootstrapCluster(identity, random);
@@ -142,17 +143,17 @@ function foundOtherCluster(
   }
 }
 
-/** Returns what an interrupted restore has noted; `undefined`: the directory is new. @throws {RestoreError} */
+/** Returns `restoring` of an interrupted restore, or `undefined` for a new directory. @throws {RestoreError} */
 export async function mustBeFree(disk: Disk): Promise<string | undefined> {
   const found = await readIdentity(disk);
   if (found === null || found.restoring !== undefined) return found?.restoring;
   throw new RestoreError(
-    `the data directory has the data of node ${found.nodeId}, and a restore never overwrites that. ` +
-      "Move it aside, or choose an empty one with --data-dir <path>",
+    `the data directory contains the data of node ${found.nodeId}, which a restore never overwrites. ` +
+      "Move it, or choose an empty directory with --data-dir <path>",
   );
 }
 
-/** Keeps the whole logs of these partitions. The segments from the first answer on are read in any case. */
+/** Deletes all logs except complete ones of these partitions. Segments from the first pass onward are always reread. */
 async function deleteUnfinished(
   store: LogStore,
   partitions: readonly RestoredPartition[],
@@ -183,7 +184,7 @@ async function download(
   });
 }
 
-/** Leaves the state with one node. That one registers its addresses and its epoch when it starts, and then leads. */
+/** Encodes the metadata of a single-node cluster. The node registers its addresses and node epoch at startup. */
 function snapshotFor(state: MetadataState, { incarnation, nodeId: id }: Identity): Uint8Array {
   for (const table of [state.nodes, state.draining, state.declaredLost, state.removed]) {
     table.clear();
@@ -200,7 +201,7 @@ function snapshotFor(state: MetadataState, { incarnation, nodeId: id }: Identity
   });
   state.backup = NEW_BACKUP_HISTORY;
   state.secret = FIRST_SECRET;
-  // Clients may know topics that were created after the moment.
+  // Clients may have seen topics that were created after the restore point.
   state.firstSegmentMin += SKIPPED_SEGMENTS;
   for (const [name, next] of state.deleted) state.deleted.set(name, next + SKIPPED_SEGMENTS);
   return encodeSnapshot(state);

@@ -1,5 +1,5 @@
 /**
- * Writes the logs of restored segments into a store, without waiting for each append.
+ * Writes restored segments into a log store, without waiting for each append.
  *
  * @module
  */
@@ -8,10 +8,10 @@ import type { Log, LogStore, RecordBatch } from "../../../../storage/mod.ts";
 import type { PartitionInfo, SegmentInfo } from "../../../metadata/mod.ts";
 import { logNameOf, openSegmentLog, targetOf } from "../../../replication/segment/mod.ts";
 
-/** One per restore. */
+/** Tracks the in-flight appends of one restore, and their first error. */
 export class RestoredLogs {
   readonly #store: LogStore;
-  /** Appends without an outcome. */
+  /** Number of appends in flight. */
   #pending = 0;
   #failure: { error: unknown } | null = null;
   #settled: (() => void) | null = null;
@@ -20,12 +20,12 @@ export class RestoredLogs {
     this.#store = store;
   }
 
-  /** `undefined`: nothing was appended to it. */
+  /** Returns the segment's log, or `undefined` if nothing was appended to it. */
   get(partition: PartitionInfo, segment: SegmentInfo): Log | undefined {
     return this.#store.get(logNameOf(targetOf(partition.name, segment)));
   }
 
-  /** Copies the records before it returns. @throws what an earlier append has failed with. */
+  /** Starts an append. The records are copied before it returns. @throws the error of an earlier append. */
   async append(partition: PartitionInfo, segment: SegmentInfo, batch: RecordBatch): Promise<void> {
     if (this.#failure !== null) throw this.#failure.error;
     const target = targetOf(partition.name, segment);
@@ -39,18 +39,18 @@ export class RestoredLogs {
     if (log !== undefined) await this.#store.delete(log.name);
   }
 
-  /** Resolves when all appends so far can be read. One call at a time. @throws like {@link append}. */
+  /** Resolves when all appends so far are readable. Calls must not overlap. @throws the error of a failed append. */
   async written(): Promise<void> {
     if (this.#pending > 0) await new Promise<void>((resolve) => this.#settled = resolve);
     if (this.#failure !== null) throw this.#failure.error;
   }
 
-  /** For the store. */
+  /** Called by the log store when an append succeeds. */
   resolve(): void {
     if (--this.#pending === 0) this.#settled?.();
   }
 
-  /** For the store. */
+  /** Called by the log store when an append fails. */
   reject(error: unknown): void {
     this.#failure ??= { error };
     this.resolve();

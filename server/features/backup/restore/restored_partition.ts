@@ -1,12 +1,12 @@
 /**
- * Makes one partition of the new cluster from its downloaded segments.
+ * Builds one partition of the new cluster from its downloaded segments.
  *
  * ```text
- * … 56 │ 57, cut at the moment's end │ 1057: producers, ends of transactions, queues │ 1058, open
+ * … 56 │ 57, truncated at the restore point │ 1057: producers, transaction markers, queues │ 1058, open
  * ```
  *
- * What the backup lacks at the beginning is left out. Elsewhere it is a *hole*: a segment without any replica. Reads fail
- * there, and its offsets are not given again.
+ * Missing data at the start of the partition is omitted. Elsewhere it becomes a *hole*: a segment without replicas.
+ * Reads in a hole fail, and its offsets are never reused.
  *
  * @module
  */
@@ -47,7 +47,7 @@ import {
 } from "./plan.ts";
 import type { RestoredLogs } from "./restored_logs.ts";
 
-/** What all partitions of a restore share. */
+/** Dependencies shared by all partitions of a restore. */
 export interface PartitionParts {
   readonly plan: RestorePlan;
   readonly logs: RestoredLogs;
@@ -57,14 +57,14 @@ export interface PartitionParts {
   readonly wallMs: number;
 }
 
-/** First its records are given to {@link take}, then it is closed. */
+/** Restores one partition. The caller passes its records to {@link take}, and then calls {@link close}. */
 export class RestoredPartition {
   readonly wanted: SegmentToRestore[];
   readonly holes: Hole[] = [];
   readonly #parts: PartitionParts;
   readonly #planned: PlannedPartition;
   readonly #info: PartitionInfo;
-  /** The last control record before the first answer, in its segment. */
+  /** The last control record before the first pass's position, within that segment. */
   #atFirst: Control | null = null;
 
   constructor(parts: PartitionParts, planned: PlannedPartition) {
@@ -74,9 +74,9 @@ export class RestoredPartition {
     const { inBucket } = parts.plan;
     this.wanted = wantedOf(planned).filter(({ segment }) => !inBucket?.has(segment));
     const replicas = parts.plan.state.shared([parts.nodeId]);
-    // ⛔ M8. Ages stand still. Otherwise retention would delete at once what has come back from last week.
+    // ⛔ M8. Shift times so that ages are preserved. Otherwise retention would immediately delete week-old data.
     const later = (ms: number) =>
-      ms && Math.min(parts.wallMs, ms + Math.max(0, parts.wallMs - parts.plan.moment.timeMs));
+      ms && Math.min(parts.wallMs, ms + Math.max(0, parts.wallMs - parts.plan.restorePoint.timeMs));
     for (const segment of this.#info.segments) {
       Object.assign(segment, { leader: parts.nodeId, leaderNodeEpoch: "", replicas });
       const object = inBucket?.get(segment);
@@ -106,12 +106,12 @@ export class RestoredPartition {
     return this.#parts.logs.append(this.#info, segment, records);
   }
 
-  /** Whether the backup lacks some of it. Then call {@link markHoles}. */
+  /** Whether some records are missing from the backup. If so, call {@link markHoles}. */
   get hasHoles(): boolean {
     return this.wanted.some(({ end, position }) => position < end);
   }
 
-  /** The last segment keeps all messages that the backup has of it. It may be days long, and in thousands of objects. */
+  /** Turns incomplete segments into holes. The last one is salvaged, because it may span days and many objects. */
   async markHoles(): Promise<void> {
     const { logs } = this.#parts, info = this.#info, { segments } = info;
     for (const wanted of this.wanted.filter(({ end, position }) => position < end)) {
@@ -121,7 +121,7 @@ export class RestoredPartition {
         this.#makeHole(wanted.segment);
       }
     }
-    // Holes at the beginning are dropped, so the last segment must tell of the loss.
+    // Leading holes are dropped, so the last segment must report the data loss.
     if (this.holes.length > 0) {
       for (const segment of segments) {
         delete segment.isTruncatedByRestore;
@@ -137,7 +137,7 @@ export class RestoredPartition {
     this.holes.push({ partition: this.#info.name, firstOffset, endOffset: firstOffset + count! });
   }
 
-  /** Behind the first gap, positions are unknown that control records name. So only messages stay, in segments of their own. */
+  /** Salvages the messages after the first gap into new segments. Control records there have invalid positions. */
   async #salvage(wanted: SegmentToRestore): Promise<void> {
     const { logs, plan } = this.#parts, info = this.#info, { segment } = wanted;
     const { endOffset, nextSegment } = this.#planned;
@@ -162,7 +162,7 @@ export class RestoredPartition {
     await logs.written();
   }
 
-  /** Appends the closing segment. Resolves before that is written. */
+  /** Appends the closing segment. Resolves before the append is durable. */
   async close(): Promise<void> {
     const { crc32c, logs, plan, wallMs } = this.#parts, info = this.#info;
     const { endOffset: baseOffset, nextSegment: number } = this.#planned;
@@ -170,16 +170,16 @@ export class RestoredPartition {
       const { endOffset = segment.count } = logs.get(info, segment) ?? {};
       if (endOffset === segment.count) continue;
       throw new MalformedError(
-        `Segment ${segment.number} of ${info.name} has ${endOffset} offsets, and its metadata says ${segment.count}.`,
+        `Segment ${segment.number} of ${info.name} has ${endOffset} offsets, expected ${segment.count}.`,
       );
     }
     const last = this.wanted.at(-1)?.segment, log = last && logs.get(info, last);
     if (log !== undefined) {
       const control = await lastControlOf(log);
       last!.bytes = log.payloadBytes - (control?.extraBytes ?? 0);
-      noteStateBytes(last!, control);
+      setStateBytes(last!, control);
       last!.timestampMsMax = await largestTimestampOf(log);
-      this.#noteAborts(last!, control);
+      this.#recordAborts(last!, control);
     }
     const firstOffset = info.segments[0]?.baseOffset ?? baseOffset;
     info.deleteRecordsOffset = Math.min(info.deleteRecordsOffset, baseOffset);
@@ -204,11 +204,11 @@ export class RestoredPartition {
     if (records.count === 0) return;
     const { count: length, entryCount: count } = records;
     const segment = this.#add({ number, baseOffset, count, length, bytes: records.bytes.length });
-    this.#noteAborts(segment, control);
+    this.#recordAborts(segment, control);
     await logs.append(info, segment, records);
   }
 
-  /** For the topic of cursors, in place of everything else: it begins at offset 0 again. */
+  /** Replaces the partition's content with these records, starting at offset 0. Used for the offsets topic. */
   async replaceWith(all: Iterable<RecordBatch>): Promise<void> {
     const info = this.#info;
     info.segments.length = 0;
@@ -222,7 +222,7 @@ export class RestoredPartition {
     }
   }
 
-  /** Puts the partition into the new cluster's metadata, with an open segment. */
+  /** Adds the partition to the new cluster's metadata, with an open segment. */
   addTo(state: MetadataState): void {
     const { assigned: _, ...info } = this.#info, { segments } = info;
     const { endOffset, nextSegment } = this.#planned, last = segments.at(-1);
@@ -272,7 +272,7 @@ export class RestoredPartition {
     return segments.at(-1)!;
   }
 
-  #noteAborts({ baseOffset, count, number }: SegmentInfo, control: Control | null): void {
+  #recordAborts({ baseOffset, count, number }: SegmentInfo, control: Control | null): void {
     const abortedFrom = control?.transactions.abortedFrom ?? null, info = this.#info;
     if (abortedFrom === null) return;
     const endOffset = baseOffset + count!;
@@ -280,8 +280,8 @@ export class RestoredPartition {
   }
 
   /**
-   * The newest log before the segment `before` that has a record of this kind. `known`: the segment that metadata names. It
-   * may lie behind the end of a silent partition. `null`: there is none; `"lost"`: the backup lacks it.
+   * Returns the newest log below segment `before` that has a record of this kind, `null` if none exists, or `"lost"`.
+   * `known` is the segment named in metadata, which may be beyond the end of an unresponsive partition.
    */
   async #lastWith(
     kind: "tableAt" | "queuesAt",
@@ -293,7 +293,7 @@ export class RestoredPartition {
       known < before ? number === known : number < before
     );
     for (const segment of candidates.reverse()) {
-      // An older record would be taken for the last one.
+      // Do not search past a folded range. An older record would be mistaken for the latest.
       if (isFolded(segment)) return "lost";
       const { logs, storedLogs } = this.#parts;
       const log = storedLogs(targetOf(info.name, segment)) ?? logs.get(info, segment);
@@ -314,7 +314,7 @@ export class RestoredPartition {
     return await readProducers(found.log, { baseOffset: found.segment.baseOffset, nowMs: 0 });
   }
 
-  /** ⛔ M1. As at the first answer: what a worker has written before it finished a message is older than the second one. */
+  /** Returns the queue state as of the first pass. ⛔ M1. The output for each acknowledged message is then restored. */
   async #queues(firstOffset: number): Promise<Pick<Closing, "listsFrom" | "queues">> {
     const { logs, plan } = this.#parts, info = this.#info, { first } = this.#planned;
     const all = [...plan.state.queues.of(info.topic.name).values()];
@@ -339,7 +339,7 @@ export class RestoredPartition {
   }
 }
 
-/** The log in which the positions of `control` can be read. @throws {MalformedError} if one is outside the segment. */
+/** Returns the log that `control` refers to. @throws {MalformedError} if a position is outside the segment. */
 function logNamedBy(
   control: Control,
   { log, segment }: { log: ConstructorParameters<typeof BoundedLog>[0]; segment: SegmentInfo },
@@ -347,14 +347,14 @@ function logNamedBy(
   const position = Math.max(control.queuesAt ?? -1, control.tableAt ?? -1);
   if (position >= segment.length!) {
     throw new MalformedError(
-      `A control record names position ${position}, but segment ${segment.number} ends at ${segment.length}.`,
+      `A control record refers to position ${position}, but segment ${segment.number} ends at ${segment.length}.`,
     );
   }
   return new BoundedLog(log, segment.length!);
 }
 
-/** The last segment is cut, or was open. So no seal has noted how much of it is old state of queues. */
-function noteStateBytes(segment: SegmentInfo, control: Control | null): void {
+/** Sets `stateBytes`, the size of obsolete queue state. No seal has recorded it for the truncated last segment. */
+function setStateBytes(segment: SegmentInfo, control: Control | null): void {
   const { extraBytes = 0, queuesAt = null } = control ?? {};
   if (isMostlyState({ bytes: segment.bytes!, extraBytes, hasQueues: queuesAt !== null })) {
     segment.stateBytes = extraBytes;

@@ -1,25 +1,25 @@
 /**
- * Where the pieces of one segment are in the tail objects. With 10,000 busy partitions a day has 14 million pieces, so each is
- * only a row of numbers.
+ * An index of one segment's chunks in the tail objects. 10,000 busy partitions produce 14 million chunks per day, so
+ * each chunk is stored as a row in a typed array.
  *
  * @module
  */
 
 import type { Block } from "../data_object.ts";
 
-/** The numbers of a row. */
+/** Number of fields per row. */
 const ROW = 8;
 
-/** Positions of a segment that a tail object has. Without a block, the object has nothing else. */
+/** A range of segment positions in one tail object. `block` is `null` if the object contains only this range. */
 export interface Span {
-  /** The object's place in the order in which they were written. */
+  /** The index of the object in write order. */
   readonly rank: number;
   readonly from: number;
   readonly to: number;
   readonly block: Block | null;
 }
 
-/** Spans are known by their rows. */
+/** The spans of one segment, identified by row number. */
 export class TailChunks {
   #numbers = new Float64Array(ROW);
   #length = 0;
@@ -63,14 +63,14 @@ export class TailChunks {
     return { rank: of(0), from, to, block };
   }
 
-  /** The rows of usable objects, in the order of their beginnings. */
+  /** Returns the rows of usable objects, sorted by start position. */
   rows(isUsable: (rank: number) => boolean): number[] {
     return Array.from({ length: this.#length }, (_, row) => row)
       .filter((row) => isUsable(this.rankOf(row)))
       .sort((a, b) => this.fromOf(a) - this.fromOf(b));
   }
 
-  /** Few rows that follow each other without a gap, from `position` on. */
+  /** Returns a minimal sequence of rows that covers the range from `position` to `end`, or up to the first gap. */
   cover(
     { end, position }: { position: number; end: number },
     isUsable: (rank: number) => boolean,

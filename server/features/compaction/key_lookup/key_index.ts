@@ -1,11 +1,13 @@
 /**
- * Where the newest message of each key is in one partition. It reads the partition once, and then only what is new.
+ * The key index of one partition: the offset of each key's latest message. It reads the partition once, and then
+ * updates incrementally.
  *
- * It may have missed a tombstone that compaction has removed since. ⛔ So an entry only says where to look: the value was
- * removed before its tombstone, and whoever finds a gap there knows that the key is deleted.
+ * ⛔ An entry is only a hint, because compaction may have removed a tombstone before the index read it. Compaction
+ * removes a value before its tombstone, so a gap at the indexed offset means that the key is deleted.
  *
- * ⛔ An open transaction doesn't hold it up: messages after the last stable offset are acknowledged, too. It reads those as
- * uncommitted, and keeps each transaction's keys apart until the marker comes. When they are stable, it reads them again.
+ * ⛔ An open transaction does not block the index, because messages above the last stable offset are also acknowledged.
+ * The index reads them uncommitted, and keeps each transaction's keys separate until its marker arrives. It reads them
+ * again once they are stable.
  *
  * @module
  */
@@ -33,17 +35,17 @@ import {
 import { ShardedKeys } from "./sharded_keys.ts";
 import { KeyScan } from "./table.ts";
 
-/** Bytes of one read. Clients wait while the node's thread handles it. */
+/** Size of one read, in bytes. Processing it blocks the main thread. */
 const READ_BYTES = 128 * 1024;
-/** A value that fills this part of its batch is not copied out of it. */
+/** A message that occupies at least this fraction of its batch is returned as a view instead of a copy. */
 const UNCOPIED_FRACTION_MIN = 0.9;
 const NO_KEY = new Uint8Array(0);
-/** Memory of an index without keys, in bytes. */
+/** Memory used by an empty index, in bytes. */
 const EMPTY_INDEX_BYTES = 512;
-/** Longest key that a table has, in bytes. A URL can't name a longer one. */
+/** Maximum length of an indexed key, in bytes. A longer key would not fit into a URL. */
 export const TABLE_KEY_BYTES_MAX = 6000;
 
-/** Where the newest message of a key is. */
+/** The location of a key's latest message. */
 export interface KeyLocation {
   readonly offset: number;
   readonly isTombstone: boolean;
@@ -53,27 +55,27 @@ interface FetchedRecords extends StoredRecords {
   readonly lost: readonly OffsetRange[];
 }
 
-/** The keys of a transaction whose marker was not read yet. */
+/** The keys of a transaction whose marker has not been read yet. */
 interface UnstableKeys {
   readonly keys: ShardedKeys;
   /** The offset after its last batch. */
   end: number;
 }
 
-/** See the top of this file. One call of `readOn` or `readUnstable` at a time. */
+/** Indexes one partition for `Tables`. Calls of `readOn` and `readUnstable` must not overlap. */
 export class KeyIndex {
   readonly partition: string;
-  /** The offset of the next read of committed messages. It never passes the last stable offset. */
+  /** The offset of the next read of committed messages. It never exceeds the last stable offset. */
   next = 0;
-  /** From the first to the last offset that a restore has lost; `null`: none was found. */
+  /** The range from the first to the last offset lost in a restore, or `null` if no hole was found. */
   lost: OffsetRange | null = null;
-  /** Whether a key was left out because it is longer than {@link TABLE_KEY_BYTES_MAX}. */
+  /** Whether a key was skipped because it exceeds {@link TABLE_KEY_BYTES_MAX}. */
   hasLongKeys = false;
-  /** The offset of a value, or −2 minus that of a tombstone. */
+  /** Maps each key to the offset of its value, or to `-2 - offset` for a tombstone. */
   readonly #keys: ShardedKeys;
-  /** By producer id. Entries before `next` are outdated. */
-  readonly #undecided: Map<bigint, UnstableKeys> = new Map();
-  /** Where `readUnstable` has stopped. */
+  /** Keys of open transactions, by producer id. Entries below `next` are stale. */
+  readonly #openTransactions: Map<bigint, UnstableKeys> = new Map();
+  /** The offset at which `readUnstable` stopped. */
   #unstableEnd = 0;
   readonly #routes: Routes;
   readonly #topicId: string;
@@ -99,11 +101,11 @@ export class KeyIndex {
 
   get usedBytes(): number {
     let bytes = EMPTY_INDEX_BYTES + this.#keys.usedBytes;
-    for (const { keys } of this.#undecided.values()) bytes += keys.usedBytes;
+    for (const { keys } of this.#openTransactions.values()) bytes += keys.usedBytes;
     return bytes;
   }
 
-  /** The offset after the last message that was read, in either way. */
+  /** The offset after the last indexed message, stable or not. */
   get end(): number {
     return Math.max(this.next, this.#unstableEnd);
   }
@@ -112,21 +114,21 @@ export class KeyIndex {
   mayHaveValue(key: Uint8Array): boolean {
     if (key.length > TABLE_KEY_BYTES_MAX) return this.hasLongKeys;
     if (this.#keys.get(key) >= 0) return true;
-    return this.#undecided.values().some(({ keys }) => keys.get(key) >= this.next);
+    return this.#openTransactions.values().some(({ keys }) => keys.get(key) >= this.next);
   }
 
-  placeOf(key: Uint8Array): KeyLocation | null {
+  locationOf(key: Uint8Array): KeyLocation | null {
     const stored = this.#keys.get(key);
     if (stored === -1) return null;
     return { offset: offsetOf(stored), isTombstone: stored < 0 };
   }
 
-  /** All keys as views. The number is negative if the key has no value. */
+  /** Iterates over all keys, as views. The number is negative if the key has no value. */
   entries(): Iterable<[Uint8Array, number]> {
     return this.#keys.entries();
   }
 
-  /** Reads some committed messages. There must be some between `next` and the last stable offset. */
+  /** Indexes the next committed messages. `next` must be below the last stable offset. */
   async readOn(): Promise<void> {
     const records = await this.#fetchFrom(this.next, { isUncommitted: false });
     if (records === null) return;
@@ -134,16 +136,16 @@ export class KeyIndex {
     for (const { end, first } of records.lost) {
       this.lost = { first: this.lost?.first ?? first, end };
     }
-    for (const [producerId, { end }] of this.#undecided) {
-      if (end <= this.next) this.#undecided.delete(producerId);
+    for (const [producerId, { end }] of this.#openTransactions) {
+      if (end <= this.next) this.#openTransactions.delete(producerId);
     }
   }
 
   /**
-   * Reads some messages from `end` on, which is at or after the last stable offset. There must be some.
+   * Indexes the next unstable messages. `end` must be at least the last stable offset, and below the high watermark.
    *
-   * @param isUncompacted Whether no compaction has begun since the caller got the last stable offset. ⛔ Otherwise a marker
-   * may be gone, and an aborted message would be committed with the producer's next transaction.
+   * @param isUncompacted Whether no compaction has started since the caller read the last stable offset. ⛔ Otherwise
+   * an abort marker may be missing, and its messages would be committed with the producer's next transaction.
    */
   async readUnstable(isUncompacted: () => boolean): Promise<void> {
     const offset = this.end;
@@ -170,41 +172,41 @@ export class KeyIndex {
   }
 
   #unstableKeys(producerId: bigint, end: number): ShardedKeys {
-    const keys = this.#undecided.get(producerId)?.keys ?? new ShardedKeys(this.#seed);
-    this.#undecided.set(producerId, { keys, end });
+    const keys = this.#openTransactions.get(producerId)?.keys ?? new ShardedKeys(this.#seed);
+    this.#openTransactions.set(producerId, { keys, end });
     return keys;
   }
 
   async #endTransaction(producerId: bigint, { isCommit }: { isCommit: boolean }): Promise<void> {
-    const keys = this.#undecided.get(producerId)?.keys;
-    if (!isCommit) this.#undecided.delete(producerId);
+    const keys = this.#openTransactions.get(producerId)?.keys;
+    if (!isCommit) this.#openTransactions.delete(producerId);
     if (keys === undefined || !isCommit) return;
     const scan = new KeyScan(this.#turns);
     for (const [key, stored] of keys.entries()) {
-      // ⛔ Older ones may be of an earlier transaction, whose marker only `readOn` has passed.
+      // ⛔ Skip older entries. They may belong to an earlier transaction, whose marker only `readOn` has seen.
       if (offsetOf(stored) >= this.next) setIfNewer(this.#keys, key, stored);
       const turn = scan.count(key);
       if (turn !== undefined) await turn;
     }
-    this.#undecided.delete(producerId);
+    this.#openTransactions.delete(producerId);
   }
 
-  /** Adds the keys from an offset on, at least those of one batch. Returns the offset after the last one. */
+  /** Indexes the keys from `offset` onward, at least one batch. Returns the offset after the last indexed message. */
   async #addAll(keys: ShardedKeys, records: StoredRecords, offset: number): Promise<number> {
-    const { unpacking } = this.#routes, scan = new KeyScan(this.#turns);
-    const open = (offset: number) => new MessageReader(records, { offset, unpacking });
+    const { decompression } = this.#routes, scan = new KeyScan(this.#turns);
+    const open = (offset: number) => new MessageReader(records, { offset, decompression });
     let reader = open(offset), isHolding = false;
     try {
       for (;;) {
         if (!reader.next()) {
           if (!reader.isCut || reader.endOffset > offset) return reader.endOffset;
-          await unpacking.next();
+          await decompression.next();
           reader = open(offset);
           continue;
         }
         if (!isHolding && reader.bytes.length > UNHELD_BYTES_MAX) {
           isHolding = true;
-          const held = unpacking.hold();
+          const held = decompression.hold();
           if (held !== undefined) {
             reader = open(offset = reader.offset);
             await held;
@@ -217,7 +219,7 @@ export class KeyIndex {
         if (turn !== undefined) await turn;
       }
     } finally {
-      if (isHolding) unpacking.endHold();
+      if (isHolding) decompression.endHold();
     }
   }
 
@@ -229,7 +231,7 @@ export class KeyIndex {
     else keys.set(key, stored);
   }
 
-  /** Returns at least one record; `null`: the offset was trimmed, and `next` has moved. */
+  /** Fetches at least one record. If `offset` is below the log start offset, advances `next` and returns `null`. */
   async #fetchFrom(offset: number, isolation: Isolation): Promise<FetchedRecords | null> {
     const records = await this.#fetch(offset, {
       count: Infinity,
@@ -238,27 +240,29 @@ export class KeyIndex {
     });
     if (records !== "trimmed" && records.bytes.length > 0) return records;
     const first = logStartOffsetOf(await this.#routes.mustFindPartition(this.partition));
-    if (first <= offset) throw new UnavailableError(`${this.partition} can't be read at ${offset}`);
+    if (first <= offset) {
+      throw new UnavailableError(`failed to read ${this.partition} at offset ${offset}`);
+    }
     this.next = first;
     return null;
   }
 
-  /** The message at an offset; `null`: it was removed. */
+  /** Returns the message at an offset, or `null` if it was removed. */
   async messageAt(offset: number): Promise<Message | null> {
-    const { unpacking } = this.#routes;
-    // The index names only committed messages, but they may be after the last stable offset.
+    const { decompression } = this.#routes;
+    // The index contains only committed messages, but they may be above the last stable offset.
     const records = await this.#fetch(offset, { count: 1, maxBytes: 1, isUncommitted: true });
     if (records === "trimmed") return null;
-    for (;; await unpacking.next()) {
-      const reader = new MessageReader(records, { offset, unpacking });
+    for (;; await decompression.next()) {
+      const reader = new MessageReader(records, { offset, decompression });
       if (reader.next()) return reader.offset === offset ? detachedMessage(reader) : null;
       if (!reader.isCut) return null;
     }
   }
 
-  /** The message that an entry has named is gone, and so is the key unless it has a newer one. */
+  /** Removes a key whose indexed message no longer exists, unless a newer one has been indexed. */
   forget(key: Uint8Array, { offset }: KeyLocation): void {
-    if (this.placeOf(key)?.offset === offset) this.#keys.set(key, -1);
+    if (this.locationOf(key)?.offset === offset) this.#keys.set(key, -1);
   }
 
   async #fetch(
@@ -282,7 +286,7 @@ export class KeyIndex {
   }
 }
 
-/** The offset in an entry; −1 if there is none. */
+/** Decodes the offset of an entry. Returns −1 for an absent entry. */
 function offsetOf(stored: number): number {
   return stored < 0 ? -2 - stored : stored;
 }
@@ -293,7 +297,7 @@ function setIfNewer(keys: ShardedKeys, key: Uint8Array, stored: number): void {
   }
 }
 
-/** Views keep the whole batch in memory. So the current message is copied, unless it is most of the batch. */
+/** Copies the current message, because a view would retain the whole batch. Skips the copy if it fills the batch. */
 function detachedMessage(reader: MessageReader): Message {
   const message = reader.message();
   if (reader.end - reader.start >= UNCOPIED_FRACTION_MIN * reader.bytes.buffer.byteLength) {

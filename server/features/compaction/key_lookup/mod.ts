@@ -1,7 +1,8 @@
 /**
- * Compacted topics as tables: the newest message of a key, without reading the topic for each question. `key_index.ts`
- * knows where it is in one partition, and `tables.ts` answers for a topic. `table_cache.ts` shares the
- * memory between users, and `table_watch.ts` has the requests that wait. Uses partitions, messages and compaction.
+ * Key lookup in compacted topics: returns a key's latest message without scanning the topic for each request. The key
+ * indexes of one topic form a _table_. `key_index.ts` indexes one partition, and `tables.ts` serves the lookups.
+ * `table_cache.ts` divides the memory among users, and `table_watch.ts` serves long polls. Uses `server/partitions`,
+ * `server/records` and `features/compaction`.
  *
  * @module
  */

@@ -1,8 +1,8 @@
 /**
  * A `KeyMap` for the node's main thread.
  *
- * A hash table rehashes all its keys when it grows. For millions of keys that would block the event loop for seconds.
- * So a large map is split into shards, which grow one at a time.
+ * A hash table rehashes all keys when it grows, which for millions of keys would block the event loop for seconds. A
+ * large map is therefore split into shards that grow independently.
  *
  * @module
  */
@@ -15,18 +15,18 @@ const SHARD_BITS = 7;
 
 /** Maps keys to numbers. */
 export class ShardedKeys {
-  /** Memory of all keys, in bytes. */
+  /** Memory used by all shards, in bytes. */
   usedBytes = 0;
   readonly #seed: number;
-  /** None before the first key: a topic may have thousands of empty partitions. */
+  /** Allocated at the first key, because a topic may have thousands of empty partitions. */
   #shards: KeyMap[] = [];
 
-  /** @param seed Random, so that clients can't choose keys that share a shard or a slot. */
+  /** @param seed A random hash seed, which prevents clients from choosing colliding keys. */
   constructor(seed: number) {
     this.#seed = seed;
   }
 
-  /** Returns −1 for a key that isn't there. */
+  /** Returns the key's value, or −1 if the key is absent. */
   get(key: Uint8Array): number {
     return this.#shards.length === 0 ? -1 : this.#shardOf(key).get(key, 0, key.length);
   }
@@ -41,7 +41,7 @@ export class ShardedKeys {
     for (const [key, value] of shard.entries()) this.set(key, value);
   }
 
-  /** All keys as views, with their values. Keys that are set meanwhile may be missing, or have their old value. */
+  /** Iterates over keys (as views) and values. Concurrent updates may not be visible. */
   *entries(): Generator<[Uint8Array, number], void, undefined> {
     for (const shard of this.#shards) yield* shard.entries();
   }

@@ -1,5 +1,5 @@
 /**
- * One topic as a table: the indexes of its partitions, and the lookup of a key in all of them.
+ * The key indexes of one topic, and the lookup of a key across its partitions.
  *
  * @module
  */
@@ -7,41 +7,41 @@
 import type { Scheduler } from "../../../../world/mod.ts";
 import type { KeyIndex, KeyLocation } from "./key_index.ts";
 
-/** Bytes that are hashed or searched between two looks at the clock. */
+/** Number of bytes hashed or searched between checks of the time budget. */
 const BYTES_PER_CHECK = 32 * 1024;
-/** What a lookup costs besides the bytes of its key, in bytes. */
+/** Fixed cost of a lookup in addition to its key length, in bytes. */
 const LOOKUP_BYTES = 64;
-/** Bytes that count as one millisecond of work. */
+/** Number of bytes that count as one millisecond of work. */
 const BYTES_PER_MS = 512 * 1024;
 
-/** The newest message of a key in one partition. */
+/** The location of a key's latest message in one partition. */
 export interface Found {
   readonly index: KeyIndex;
   readonly partition: number;
   readonly place: KeyLocation;
 }
 
-/** The state of a table at this node. */
+/** The local key indexes of one topic, and their cache state. */
 export class Table {
-  /** By partition. */
+  /** The key indexes, by partition number. */
   indexes: KeyIndex[] = [];
-  /** Memory of the indexes, in bytes. */
+  /** Memory used by the indexes, in bytes. */
   usedBytes = 0;
-  /** Users that have asked for it. It counts toward the share of each. */
+  /** Users that have queried the table. It counts toward the memory share of each. */
   readonly users: Set<string> = new Set();
-  /** Grows with each read of messages. */
+  /** Incremented after each read of messages. */
   version = 0;
-  askedMs = 0;
-  /** The reading in progress, and the one that all who have asked since then wait for. */
+  usedMs = 0;
+  /** The update in progress, and the next update, which all requests that arrived meanwhile share. */
   reading: Promise<void> = Promise.resolve();
   nextReading: Promise<void> | null = null;
-  /** Set if its keys don't fit. Questions get this error until `untilMs`. */
-  refusal: { readonly error: Error; readonly untilMs: number } | null = null;
+  /** Set if the keys do not fit into memory. Requests fail with this error until `untilMs`. */
+  rejection: { readonly error: Error; readonly untilMs: number } | null = null;
 
   constructor(readonly name: string, readonly topicId: string) {}
 }
 
-/** Paces one request's work on keys, by their bytes and by the clock. */
+/** Makes one request's work on keys yield to the event loop, based on bytes processed and elapsed time. */
 export class KeyScan {
   readonly #turns: Scheduler;
   #bytes = 0;
@@ -51,7 +51,7 @@ export class KeyScan {
     this.#turns = turns;
   }
 
-  /** Call it for each key that is hashed, compared or searched. If it returns a promise, wait for that. */
+  /** Accounts for one key that is hashed, compared or searched. The caller must await a returned promise. */
   count(key: Uint8Array): Promise<void> | undefined {
     this.#bytes += LOOKUP_BYTES + key.length;
     if (this.#bytes < BYTES_PER_CHECK) return undefined;
@@ -61,12 +61,12 @@ export class KeyScan {
     return turns.isTimeUp || turns.isSpent("request") ? turns.nextAfter(++this.#waits) : undefined;
   }
 
-  /** Looks for a key in all partitions. @throws the table's refusal. */
-  async placesOf({ indexes, refusal }: Table, key: Uint8Array): Promise<Found[]> {
-    if (refusal !== null) throw refusal.error;
+  /** Looks up a key in all partitions. @throws {TableTooLargeError} if the table does not fit into memory. */
+  async locationsOf({ indexes, rejection }: Table, key: Uint8Array): Promise<Found[]> {
+    if (rejection !== null) throw rejection.error;
     const found: Found[] = [];
     for (let partition = 0; partition < indexes.length; partition++) {
-      const index = indexes[partition]!, place = index.placeOf(key);
+      const index = indexes[partition]!, place = index.locationOf(key);
       if (place !== null) found.push({ index, partition, place });
       const turn = this.count(key);
       if (turn !== undefined) await turn;
@@ -75,7 +75,7 @@ export class KeyScan {
   }
 }
 
-/** A text that changes with each message of the key. */
+/** Returns a version string that changes with each message for the key. */
 export function stampOf(places: readonly Found[]): string {
   return places.map(({ partition, place }) => `${partition}:${place.offset}`).join();
 }

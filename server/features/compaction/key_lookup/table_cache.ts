@@ -1,8 +1,8 @@
 /**
- * Keeps the tables of a node within its memory for tables, with a fair share for each user.
+ * Keeps a node's key indexes within their memory limit, with a fair share for each user.
  *
- * ⛔ V5. The user whose tables take the most memory gives way, with the table that it asked for longest ago. So a user
- * with less than an equal share never loses a table to others, and a single user can have all the memory.
+ * ⛔ V5. Eviction takes the least recently used table of the user with the most memory. A user below an equal share
+ * therefore never loses a table to others, and a single user can use all the memory.
  *
  * @module
  */
@@ -11,21 +11,21 @@ import type { Clock } from "../../../../world/mod.ts";
 import { RejectedError, UnavailableError } from "../../../common/mod.ts";
 import { Table } from "./table.ts";
 
-/** A table that nobody has asked for this long is dropped at the next question, in milliseconds. */
+/** Idle time after which a table expires, in milliseconds. Expiry is checked on each request. */
 const IDLE_MS = 600_000;
-/** A table that exceeds the whole memory is not read again for this long, in milliseconds. */
+/** Time for which a table that exceeds the memory limit is not rebuilt, in milliseconds. */
 const TOO_LARGE_MS = 600_000;
-/** The same for a table that exceeds its user's share. */
+/** Time for which a table that exceeds its user's fair share is not rebuilt, in milliseconds. */
 const OVER_SHARE_MS = 60_000;
 
-/** The keys of a table don't fit into the node's memory for tables. */
+/** A topic's keys do not fit into the node's memory for key indexes. */
 export class TableTooLargeError extends RejectedError {}
 
-/** Owned by `Tables`. */
+/** The LRU cache of tables. `Tables` owns it. */
 export class TableCache {
   readonly #clock: Clock;
   readonly #bytesMax: number;
-  /** By topic id, in the order of their last question. */
+  /** The tables by topic id, least recently used first. */
   readonly #tables: Map<string, Table> = new Map();
   #usedBytes = 0;
 
@@ -34,22 +34,22 @@ export class TableCache {
     this.#bytesMax = bytesMax;
   }
 
-  /** Memory of all tables, in bytes. */
+  /** Memory used by all tables, in bytes. */
   get usedBytes(): number {
     return this.#usedBytes;
   }
 
-  /** Returns the topic's table, which may be new, and notes that the users have asked for it. */
-  ask({ name, topicId }: Pick<Table, "name" | "topicId">, users: Iterable<string>): Table {
+  /** Returns the topic's table, creating it if necessary, and marks it as used by these users. */
+  acquire({ name, topicId }: Pick<Table, "name" | "topicId">, users: Iterable<string>): Table {
     const nowMs = this.#clock.nowMs();
     for (const table of this.#tables.values()) {
-      if (nowMs - table.askedMs <= IDLE_MS) break;
+      if (nowMs - table.usedMs <= IDLE_MS) break;
       this.#drop(table);
     }
     const known = this.#tables.get(topicId);
-    const isKept = known !== undefined && nowMs < (known.refusal?.untilMs ?? Infinity);
+    const isKept = known !== undefined && nowMs < (known.rejection?.untilMs ?? Infinity);
     const table = isKept ? known : new Table(name, topicId);
-    table.askedMs = nowMs;
+    table.usedMs = nowMs;
     for (const user of users) table.users.add(user);
     this.#tables.delete(topicId);
     this.#tables.set(topicId, table);
@@ -57,20 +57,20 @@ export class TableCache {
   }
 
   /**
-   * Notes that a table has grown, and evicts tables until all fit.
+   * Accounts for a table's growth, and evicts tables until all fit.
    *
-   * @throws {TableTooLargeError} if this table must give way.
-   * @throws {UnavailableError} if it was evicted for another one.
+   * @throws {TableTooLargeError} if this table does not fit.
+   * @throws {UnavailableError} if it has already been evicted for another table.
    */
   mustGrow(table: Table, bytes: number): void {
-    if (table.refusal !== null) throw table.refusal.error;
+    if (table.rejection !== null) throw table.rejection.error;
     if (this.#tables.get(table.topicId) !== table) {
-      throw new UnavailableError(`other tables need the memory for the keys of ${table.name} now`);
+      throw new UnavailableError(`the key index of ${table.name} was evicted: retry`);
     }
     table.usedBytes += bytes;
     this.#usedBytes += bytes;
-    const memory = `the ${this.#bytesMax} bytes that a node has for tables`;
-    if (table.usedBytes > this.#bytesMax) throw this.#refuse(table, memory, TOO_LARGE_MS);
+    const memory = `the node's limit of ${this.#bytesMax} bytes`;
+    if (table.usedBytes > this.#bytesMax) throw this.#reject(table, memory, TOO_LARGE_MS);
     while (this.#usedBytes > this.#bytesMax) {
       const user = this.#largestUser();
       const oldest = this.#tables.values()
@@ -78,7 +78,7 @@ export class TableCache {
       oldest.users.delete(user);
       if (oldest.users.size > 0) continue;
       if (oldest !== table) this.#drop(oldest);
-      else throw this.#refuse(table, `this user's share of ${memory}`, OVER_SHARE_MS);
+      else throw this.#reject(table, `this user's share of ${memory}`, OVER_SHARE_MS);
     }
   }
 
@@ -95,11 +95,11 @@ export class TableCache {
     this.#usedBytes -= table.usedBytes;
   }
 
-  #refuse(table: Table, limit: string, forMs: number): Error {
+  #reject(table: Table, limit: string, forMs: number): Error {
     const error = new TableTooLargeError(
-      `the keys of ${table.name} take more than ${limit}: read its messages, or raise --memory`,
+      `the key index of ${table.name} exceeds ${limit}: consume the topic instead, or raise --memory`,
     );
-    table.refusal = { error, untilMs: this.#clock.nowMs() + forMs };
+    table.rejection = { error, untilMs: this.#clock.nowMs() + forMs };
     this.#usedBytes -= table.usedBytes;
     table.usedBytes = 0;
     table.indexes = [];

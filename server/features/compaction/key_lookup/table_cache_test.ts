@@ -4,7 +4,7 @@ import { TableCache } from "./table_cache.ts";
 
 function setUp() {
   const clock = new SimClock(), cache = new TableCache(clock, 1000);
-  const ask = (user: string, name: string) => cache.ask({ name, topicId: name }, [user]);
+  const ask = (user: string, name: string) => cache.acquire({ name, topicId: name }, [user]);
   const load = (user: string, name: string, bytes: number) => {
     const table = ask(user, name);
     cache.mustGrow(table, bytes);
@@ -13,7 +13,7 @@ function setUp() {
   return { ask, cache, clock, load };
 }
 
-Deno.test("TableCache evicts the tables of the user that has most, also for a shared table", () => {
+Deno.test("TableCache evicts from the user with the most memory, including for a shared table", () => {
   const { ask, cache, load } = setUp();
   const shared = load("mallory", "shared", 100), own = load("alice", "own", 300);
   ask("alice", "shared");
@@ -23,14 +23,14 @@ Deno.test("TableCache evicts the tables of the user that has most, also for a sh
   assert.equal(cache.usedBytes, 900);
 });
 
-Deno.test("TableCache refuses a table that needs the share of others, and retries later", async () => {
+Deno.test("TableCache rejects a table that exceeds its user's fair share, and retries later", async () => {
   const { ask, cache, clock, load } = setUp();
   const large = load("mallory", "large", 1000), own = load("alice", "own", 300);
-  assert.throws(() => cache.mustGrow(large, 0), /other tables need the memory/);
-  assert.throws(() => load("mallory", "large", 900), /more than this user's share of the 1000/);
+  assert.throws(() => cache.mustGrow(large, 0), /was evicted/);
+  assert.throws(() => load("mallory", "large", 900), /exceeds this user's share of .* 1000/);
   assert.equal(ask("alice", "own"), own);
   assert.equal(cache.usedBytes, 300);
-  assert.notEqual(ask("mallory", "large").refusal, null);
+  assert.notEqual(ask("mallory", "large").rejection, null);
   await clock.runFor(60_001);
-  assert.equal(ask("mallory", "large").refusal, null);
+  assert.equal(ask("mallory", "large").rejection, null);
 });

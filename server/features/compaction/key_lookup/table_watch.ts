@@ -1,8 +1,8 @@
 /**
- * Lets all requests that wait for keys of one table share one wait for its partitions.
+ * Long polls on keys. All waiters on one table share a single wait for new data in its partitions.
  *
- * ⛔ V6. Otherwise memory and work are the product of waiters and partitions. Here a waiter is one entry. After a new
- * message the table is read once, and only the partitions that have grown are checked.
+ * ⛔ V6. Otherwise memory and work would be proportional to waiters times partitions. Here each waiter is one entry. New
+ * data updates the table once, and only the partitions that have advanced are checked.
  *
  * @module
  */
@@ -11,40 +11,40 @@ import { type Scheduler, untilAborted } from "../../../../world/mod.ts";
 import type { WatermarkWait, WatermarkWatcher } from "../../../partitions/mod.ts";
 import { type Found, KeyScan, type Table } from "./table.ts";
 
-/** The table is read again after this time, also without a message, in milliseconds. It may have got more partitions. */
+/** Interval at which the table is updated without new data, to detect added partitions, in milliseconds. */
 const REFRESH_MS = 5000;
 
-/** A request that waits for the next message of a key. */
+/** A request that waits for a key's next message. */
 export interface KeyWaiter {
   readonly key: Uint8Array;
   readonly user: string;
-  /** Where the key's newest messages are, as far as the request knows. */
+  /** The locations of the key's latest messages when the request looked it up. */
   readonly places: readonly Found[];
-  /** Ends the wait. */
+  /** Cancels the wait. */
   readonly signal: AbortSignal;
-  /** Ends the wait, too. */
+  /** Resolves when the wait times out. */
   readonly timeout: Promise<void>;
 }
 
-/** Dependencies of a watch. */
+/** Dependencies of {@link TableWatch}. */
 export interface TableWatchParts {
   readonly watermarkWatcher: Pick<WatermarkWatcher, "isClosed" | "waitForAny">;
   readonly turns: Scheduler;
-  /** Returns the table with all that is committed, for these users. */
+  /** Returns the up-to-date table, and charges it to these users. */
   readonly current: (users: Iterable<string>) => Promise<Table>;
   /** Called when the last waiter has left. */
   readonly onIdle: () => void;
 }
 
-/** The waiters of one topic. */
+/** Owns the waiters of one topic, and wakes them when their keys change. */
 export class TableWatch {
   readonly #parts: TableWatchParts;
   readonly #waiters: Map<KeyWaiter, PromiseWithResolvers<void>> = new Map();
-  /** Waiters whose key must be looked up in all partitions: a message may have come before they were added. */
+  /** Waiters whose key must be checked in all partitions, because a message may have arrived before they were added. */
   readonly #unchecked: Set<KeyWaiter> = new Set();
   #growth: WatermarkWait | null = null;
   #isRunning = false;
-  /** The end of each partition when the current round began. */
+  /** The end offset of each partition at the start of the current iteration. */
   #seen: { table: Table; ends: readonly number[] } | null = null;
 
   constructor(parts: TableWatchParts) {
@@ -52,11 +52,11 @@ export class TableWatch {
   }
 
   /**
-   * Resolves when the key has a newer message than `waiter.places`, or when the wait ends.
+   * Resolves when the key has a newer message than `waiter.places`, or when the wait is cancelled or times out.
    *
-   * @param table The table of the lookup.
+   * @param table The table in which the key was looked up.
    * @param version The table's version before the lookup.
-   * @throws what the reading of the table throws.
+   * @throws any error from updating the table.
    */
   async wait(
     waiter: KeyWaiter,
@@ -119,7 +119,7 @@ export class TableWatch {
     for (const [waiter, { resolve }] of this.#waiters) {
       const known = new Map(waiter.places.map(({ partition, place }) => [partition, place.offset]));
       for (const partition of this.#unchecked.delete(waiter) ? all : grown) {
-        if (indexes[partition]!.placeOf(waiter.key)?.offset !== known.get(partition)) {
+        if (indexes[partition]!.locationOf(waiter.key)?.offset !== known.get(partition)) {
           resolve();
           break;
         }

@@ -1,6 +1,6 @@
 /**
- * Answers what the newest message of a key is in a compacted topic. The first question reads the topic, and later ones only
- * what is new, and the batch that has the message. The keys are in this node's memory, and the values are not.
+ * Looks up the latest message for a key in a compacted topic. The first request reads the whole topic. Later requests
+ * read only new data and the batch that contains the message. Keys are held in memory, but values are not.
  *
  * @module
  */
@@ -28,83 +28,83 @@ import { type Found, KeyScan, stampOf, type Table } from "./table.ts";
 import { TableCache, TableTooLargeError } from "./table_cache.ts";
 import { TableWatch } from "./table_watch.ts";
 
-/** Partitions of a table that are read at the same time. */
+/** Maximum number of a table's partitions that are read concurrently. */
 const READS_MAX = 16;
-/** How long a question waits while the table is read, milliseconds. The reading goes on after that. */
+/** Maximum time that a request waits for a table update, in milliseconds. The update continues afterwards. */
 const READING_MS_MAX = 10_000;
 
 /**
- * The header of a tombstone that repeats a deletion in another partition. Its value is the partition of the original. A copy
- * deletes the key in its own partition only: it must not hide what was written after the original, whatever the clocks say.
+ * The header of a tombstone that copies a deletion to another partition. Its value is the original's partition. A copy
+ * applies only to its own partition, so that it never shadows a later write, regardless of timestamps.
  */
 export const TOMBSTONE_COPY_HEADER = "__tombstone.copy.of";
 
-/** What tables are made from. */
+/** Dependencies of {@link Tables}. */
 export interface TablesParts {
   routes: Routes;
   watermarkWatcher: Pick<WatermarkWatcher, "isClosed" | "waitForAny">;
   clock: Clock;
   random: Random;
-  /** Memory for all tables, in bytes. Default: the share `tables` of the node's memory. */
+  /** Memory limit for all tables, in bytes. Default: the `tables` memory share. */
   keyBytesMax?: number | undefined;
 }
 
-/** The newest message of a key. */
+/** The latest message for a key. */
 export interface TableRow {
   readonly partition: number;
   readonly message: Message;
 }
 
-/** A restore has lost messages within these offsets of a partition. */
+/** An offset range of a partition in which a restore has lost messages. */
 export interface TableLoss extends OffsetRange {
   readonly partition: number;
 }
 
-/** What a table has for a key. */
+/** The result of a key lookup. */
 export interface KeyLookupResult {
-  /** `null`: there is no such key, or it is deleted. */
+  /** `null` if the key does not exist or is deleted. */
   readonly row: TableRow | null;
-  /** Changes with each message of the key. */
+  /** A version string that changes with each message for the key. */
   readonly stamp: string;
-  /** The losses that may contain a newer message of the key. */
+  /** The lost ranges that may contain a newer message for the key. */
   readonly losses: readonly TableLoss[];
-  /** Partitions with a value that only another partition's tombstone hides. It is back when compaction removes that. */
+  /** Partitions whose value is shadowed only by another partition's tombstone. It reappears when that is removed. */
   readonly shadowedIn: readonly number[];
 }
 
-/** Who asks. `authorizedBroker()` names the caller. */
-interface Asker {
-  /** The table counts toward this user's share. Default: nobody's. */
+/** The caller of a lookup. `authorizedBroker()` sets it. */
+interface Caller {
+  /** The user to whose memory share the table is charged. Default: none. */
   readonly owner?: string;
 }
 
-/** Which keys to list. */
-export interface KeySelection extends Asker {
-  /** A part of the key. */
+/** Selects the keys of one page. */
+export interface KeySelection extends Caller {
+  /** A substring that the key must contain. */
   readonly search: Uint8Array;
-  /** Only keys behind this one, in the order of their bytes. */
+  /** Only keys after this one in byte order are returned. */
   readonly after: Uint8Array | null;
   readonly count: number;
-  /** The page ends when its values have so many bytes. */
+  /** Message size at which the page ends, in bytes. */
   readonly bytesMax: number;
 }
 
-/** Some rows of a table, in the order of their keys. */
+/** One page of a table's rows, in key order. */
 export interface TablePage {
   readonly rows: readonly TableRow[];
-  /** `after` of the next page; `null`: there is none. */
+  /** The `after` value for the next page, or `null` on the last page. */
   readonly next: Uint8Array | null;
-  /** If there are any, keys may be missing, and values may be stale. */
+  /** Lost offset ranges. If there are any, keys may be missing and values may be stale. */
   readonly losses: readonly TableLoss[];
-  /** Whether the topic has keys that are too long for a table. They are left out. */
+  /** Whether the topic has keys that are too long to index. They are omitted. */
   readonly hasLongKeys: boolean;
 }
 
-/** One per node. All answers know every message that was acknowledged before the question. */
+/** Serves the node's key lookups. Each result reflects every message acknowledged before the request. */
 export class Tables {
   readonly #parts: TablesParts;
   readonly #cache: TableCache;
-  /** By topic name, while somebody waits. */
+  /** The watches that have waiters, by topic name. */
   readonly #watches: Map<string, TableWatch> = new Map();
 
   constructor(parts: TablesParts) {
@@ -114,30 +114,30 @@ export class Tables {
   }
 
   /**
-   * Looks for a key in all partitions, since clients spread keys differently. If several have it, the newest time counts.
+   * Looks up a key in all partitions, because clients use different partitioners. The latest timestamp wins.
    *
-   * @throws {RejectedError} if the topic isn't compacted, has too many keys, or the key is too long.
-   * @throws {UnavailableError} while it is still being read.
+   * @throws {RejectedError} if the topic is not compacted or has too many keys, or if the key is too long.
+   * @throws {UnavailableError} while the key index is being built.
    */
   async newest(
     topic: string,
     key: Uint8Array,
-    { owner = "" }: Asker = {},
+    { owner = "" }: Caller = {},
   ): Promise<KeyLookupResult> {
     if (key.length > TABLE_KEY_BYTES_MAX) {
       throw new RejectedError(
-        `a table has keys of at most ${TABLE_KEY_BYTES_MAX} bytes, not ${key.length}: read the topic's messages`,
+        `the key has ${key.length} bytes, but key lookup supports at most ${TABLE_KEY_BYTES_MAX}: consume the topic instead`,
       );
     }
     const table = await this.#current(topic, [owner]);
-    return await this.#answer(table, key, new KeyScan(this.#parts.clock.turns));
+    return await this.#lookup(table, key, new KeyScan(this.#parts.clock.turns));
   }
 
-  /** Resolves when the key has another message than when it had this stamp, or after `waitMs`, or by the signal. */
+  /** Resolves when the key's stamp differs from `stamp`, when `waitMs` has elapsed, or when the signal aborts. */
   async changed(
     topic: string,
     key: Uint8Array,
-    { owner: user = "", signal, stamp, waitMs }: Asker & {
+    { owner: user = "", signal, stamp, waitMs }: Caller & {
       stamp: string;
       waitMs: number;
       signal: AbortSignal;
@@ -148,7 +148,7 @@ export class Tables {
     const timer = clock.after(waitMs, resolve);
     try {
       const table = await this.#current(topic, [user]), { version } = table;
-      const places = await new KeyScan(clock.turns).placesOf(table, key);
+      const places = await new KeyScan(clock.turns).locationsOf(table, key);
       if (stampOf(places) !== stamp) return;
       await this.#watchOf(topic).wait({ key, user, places, signal, timeout }, { table, version });
     } finally {
@@ -168,26 +168,26 @@ export class Tables {
   }
 
   /**
-   * For each key, the partitions in which it has a value, or may get one from an open transaction. If the table's keys don't
-   * fit into memory, these are all partitions. `null`: the topic is not compacted, or has only one partition.
+   * Returns, for each key, the partitions in which it has a value or may get one from an open transaction. Returns all
+   * partitions if the index does not fit into memory, and `null` for a single-partition or uncompacted topic.
    *
-   * @throws {UnavailableError} while the topic is still being read.
+   * @throws {UnavailableError} while the key index is being built.
    */
   async partitionsWith(
     name: string,
     keys: readonly Uint8Array[],
-    { owner = "" }: Asker = {},
+    { owner = "" }: Caller = {},
   ): Promise<(readonly number[])[] | null> {
     const { clock, routes } = this.#parts;
     if (!isCompacted((await routes.mustFindPartition(name)).topic)) return null;
-    await routes.refresh(`${name} may have more partitions than this node knows`);
+    await routes.refresh(`the local partition count of ${name} may be stale`);
     const all = [...(await routes.mustFindPartition(name)).topic.partitions.keys()];
     if (all.length === 1) return null;
     const table = await this.#current(name, [owner]).catch((error) => {
       if (error instanceof TableTooLargeError) return null;
       throw error;
     });
-    if (table?.refusal !== null) return keys.map(() => all);
+    if (table?.rejection !== null) return keys.map(() => all);
     const { indexes } = table, found: number[][] = [], scan = new KeyScan(clock.turns);
     for (const key of keys) {
       const partitions: number[] = [];
@@ -201,7 +201,7 @@ export class Tables {
     return found;
   }
 
-  /** Lists keys with their values. It looks at all keys in memory, and reads only the messages of the page. */
+  /** Lists keys with their values. Scans all keys in memory, and reads only the messages on the page. */
   async page(topic: string, selection: KeySelection): Promise<TablePage> {
     const table = await this.#current(topic, [selection.owner ?? ""]);
     const scan = new KeyScan(this.#parts.clock.turns);
@@ -209,7 +209,7 @@ export class Tables {
     const rows: TableRow[] = [];
     let bytes = 0, done = 0;
     for (; done < Math.min(keys.length, selection.count) && bytes < selection.bytesMax; done++) {
-      const { row } = await this.#answer(table, keys[done]!, scan);
+      const { row } = await this.#lookup(table, keys[done]!, scan);
       if (row === null) continue;
       rows.push(row);
       bytes += sizeOf(row.message);
@@ -219,14 +219,14 @@ export class Tables {
     return { rows, next, losses: this.#lossesOf(table), hasLongKeys };
   }
 
-  async #answer(table: Table, key: Uint8Array, scan: KeyScan): Promise<KeyLookupResult> {
-    const places = await scan.placesOf(table, key);
+  async #lookup(table: Table, key: Uint8Array, scan: KeyScan): Promise<KeyLookupResult> {
+    const places = await scan.locationsOf(table, key);
     const newest = await newestOf(places);
     if (newest !== null && "gone" in newest) {
-      // ⛔ Compaction may have removed it for a newer one. Until that is read, others must not take the key for deleted.
+      // ⛔ Update the index before dropping the key. Compaction may have removed the message in favor of a newer one.
       const current = await this.#current(table.name, table.users);
       if (current === table) newest.gone.index.forget(key, newest.gone.place);
-      return await this.#answer(current, key, scan);
+      return await this.#lookup(current, key, scan);
     }
     const row = newest?.message.value ? newest : null;
     const losses = this.#lossesOf(table).filter(({ end, partition }) =>
@@ -241,7 +241,7 @@ export class Tables {
     };
   }
 
-  /** Without those that were trimmed since: the table has nothing from before them. */
+  /** Returns the lost ranges, except those below the log start offset, which no longer affect the table. */
   #lossesOf({ indexes }: Table): TableLoss[] {
     const losses: TableLoss[] = [];
     for (let partition = 0; partition < indexes.length; partition++) {
@@ -252,22 +252,22 @@ export class Tables {
     return losses;
   }
 
-  /** The topic's table, with all that is committed now. */
+  /** Returns the topic's table, updated with everything committed so far. */
   async #current(name: string, users: Iterable<string>): Promise<Table> {
     const { clock, routes } = this.#parts;
     const { topic } = await routes.mustFindPartition(name);
     if (!isCompacted(topic)) {
-      throw new RejectedError(`${name} is no table: set its cleanup.policy to compact`);
+      throw new RejectedError(`key lookup needs a compacted topic: set cleanup.policy=compact on ${name}`);
     }
-    const table = this.#cache.ask({ name, topicId: routes.topicIds.of(topic) }, users);
-    if (table.refusal !== null) throw table.refusal.error;
-    // A reading that has begun before this question may have missed a message.
+    const table = this.#cache.acquire({ name, topicId: routes.topicIds.of(topic) }, users);
+    if (table.rejection !== null) throw table.rejection.error;
+    // Wait for the next update, because one that started before this request may miss a message.
     table.nextReading ??= table.reading.catch(() => {}).then(() => {
       table.nextReading = null;
       return table.reading = this.#read(table);
     });
     if (await withLimit(clock, READING_MS_MAX, table.nextReading)) return table;
-    throw new UnavailableError(`this node still reads the keys of ${name}`);
+    throw new UnavailableError(`the key index of ${name} is still being built: retry`);
   }
 
   async #read(table: Table): Promise<void> {
@@ -282,11 +282,11 @@ export class Tables {
     await forEachConcurrently(indexes, async (index) => {
       if (turns.isTimeUp) await turns.nextAfter(indexes.length);
       const generationOf = () => routes.partitionNow(index.partition)?.compaction.generation;
-      // ⛔ Again if compaction has begun a log meanwhile: it may have removed a value whose successor is behind this end.
+      // ⛔ Repeat if compaction has started meanwhile. It may have removed a value whose successor is beyond this end.
       let generation: number | undefined = -1;
       while (generation !== generationOf()) {
         generation = generationOf();
-        // Not until nothing is new: a busy partition always has more.
+        // Read up to a fixed end, because a busy partition always has more data.
         const committed = await findWatermarks(routes, index.partition);
         const end = lastStableOffsetOf(committed),
           isUncompacted = () => generation === generationOf();
@@ -298,7 +298,7 @@ export class Tables {
     }, { concurrency: READS_MAX });
   }
 
-  /** Does one read of an index, and accounts for its memory. */
+  /** Performs one read for an index, and accounts for the added memory. */
   async #grow(table: Table, index: KeyIndex, read: () => Promise<void>): Promise<void> {
     const bytesBefore = index.usedBytes;
     try {
@@ -310,7 +310,7 @@ export class Tables {
   }
 }
 
-/** Reads the newest of a key's messages. `gone`: the message at this place was removed. */
+/** Reads the latest of a key's messages. Returns `gone` with the location if an indexed message was removed. */
 async function newestOf(places: readonly Found[]): Promise<TableRow | { gone: Found } | null> {
   if (places.length === 1 && places[0]!.place.isTombstone) return null;
   let newest: { found: Found; timestampMs: number; message: Message | null } | null = null;
@@ -319,7 +319,7 @@ async function newestOf(places: readonly Found[]): Promise<TableRow | { gone: Fo
     if (message === null) return { gone: found };
     const { timestampMs } = message, isNewer = timestampMs >= (newest?.timestampMs ?? -1);
     const isCandidate: boolean = isNewer && !isTombstoneCopy(message);
-    // No request keeps a long message while it reads another one.
+    // Drop a large message while reading the next one, to bound the request's memory.
     if (!isCandidate || (found !== places.at(-1) && sizeOf(message) > UNHELD_BYTES_MAX)) {
       message = null;
     }
@@ -331,7 +331,7 @@ async function newestOf(places: readonly Found[]): Promise<TableRow | { gone: Fo
   return message === null ? { gone: found } : { partition: found.partition, message };
 }
 
-/** The keys of a page, and one more if there is one. */
+/** Returns the keys of a page, plus the following key if there is one. */
 async function firstKeys(
   { indexes }: Table,
   { after, count, search }: KeySelection,
@@ -353,7 +353,7 @@ async function firstKeys(
   return first;
 }
 
-/** The place of the first of the sorted keys that is not less than `key`. */
+/** Returns the index of the first sorted key that is not less than `key`. */
 function lowerBound(sorted: readonly Uint8Array[], key: Uint8Array): number {
   return bisect(sorted.length, (at) => compare(sorted[at]!, key) < 0);
 }
@@ -362,7 +362,7 @@ function isTombstoneCopy({ headers, value }: Message): boolean {
   return value === null && headers.some(({ name }) => name === TOMBSTONE_COPY_HEADER);
 }
 
-/** Bytes of a message's key, value and headers. */
+/** Returns the size of a message's key, value and headers, in bytes. */
 export function sizeOf({ headers, key, value }: Message): number {
   const headerBytes = headers.reduce((sum, h) => sum + h.name.length + (h.value?.length ?? 0), 0);
   return (key?.length ?? 0) + (value?.length ?? 0) + headerBytes;

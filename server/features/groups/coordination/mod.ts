@@ -1,6 +1,6 @@
 /**
- * What one node decides for the whole cluster: the leader of an internal topic's open segment owns that log, and the state
- * that it tells. Groups of consumers and transactions stand on it. Uses metadata and partitions.
+ * Coordinator election. The leader of an internal topic's open segment owns that log and the state stored in it. The
+ * group and transaction coordinators are built on this. Uses `metadata`, `partitions` and `replication`.
  *
  * @module
  */

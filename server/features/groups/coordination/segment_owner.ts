@@ -1,13 +1,13 @@
 /**
- * Owning a log: the node that leads the open segment of an internal topic loads what earlier owners have written there, and
- * then decides alone what is appended. So its state is as durable as messages, and the next owner finds it.
+ * Exclusive ownership of a log. The node that leads the open segment of an internal topic loads the state that previous
+ * owners wrote, and is then the only writer. The state is as durable as any message, and the next owner reloads it.
  *
- * ⛔ It writes into that segment only, and what a seal refuses is not sent on to the next one. Otherwise an old decision
- * could follow a new one:
+ * ⛔ The owner appends only to that segment. An append that a seal rejects is not forwarded to the next segment.
+ * Otherwise a stale write could overwrite a newer one:
  *
- * 1. Node 1 stands still with a commit of 100.
- * 2. Node 2 is the owner now. The partition's next consumer commits 200.
- * 3. Node 1 goes on, and its commit arrives behind the other one: 100 counts.
+ * 1. Node 1 has a process pause while it commits offset 100.
+ * 2. Node 2 becomes the owner. The partition's next consumer commits offset 200.
+ * 3. Node 1 resumes, and its commit is appended last. The committed offset goes back to 100.
  *
  * @module
  */
@@ -18,11 +18,11 @@ import type { KeyedMessages } from "../../../records/mod.ts";
 import { openSegmentOf } from "../../../metadata/mod.ts";
 import { isNotLeading, type Routes } from "../../../partitions/mod.ts";
 
-/** How long a request waits while this node opens its next segment, milliseconds. */
+/** Maximum time that a request waits for this node to open its next segment, in milliseconds. */
 const OPENING_MS_MAX = 2000;
 const OPENING_CHECK_MS = 20;
 
-/** What it is made from. */
+/** Dependencies of a {@link SegmentOwner}. */
 export interface SegmentOwnerParts {
   /** The internal topic. It has one partition. */
   readonly topic: string;
@@ -30,40 +30,40 @@ export interface SegmentOwnerParts {
   readonly routes: Routes;
 }
 
-/** Something that the log tells. */
+/** In-memory state that is loaded from the log. */
 export interface OwnedState {
-  /** Loads it. */
+  /** Loads the state when this node becomes the owner. */
   readonly load: () => Promise<void> | void;
-  /** Lets go of the state: another node may own the log now. */
+  /** Discards the state, because another node may own the log now. */
   readonly release: () => void;
 }
 
-/** One per node and internal topic. */
+/** Tracks this node's ownership of one internal topic. The coordinators run their requests and appends through it. */
 export class SegmentOwner {
   readonly #parts: SegmentOwnerParts;
   readonly #states: OwnedState[] = [];
-  /** The segment whose state is loaded; 0: none. */
+  /** The segment for which the state is loaded, or 0 for none. */
   #segment = 0;
   #loading: Promise<void> | null = null;
-  /** Appends without an answer. */
+  /** Number of appends in flight. */
   #writes = 0;
-  /** An append of this segment may be kept, or not: memory may differ from the log. */
+  /** Whether an append to this segment has an unknown outcome, so that memory may differ from the log. */
   #isUncertain = false;
 
   constructor(parts: SegmentOwnerParts) {
     this.#parts = parts;
   }
 
-  /** Adds a state. They are loaded in this order. */
-  keep(state: OwnedState): void {
+  /** Registers a state. States are loaded in the order of registration. */
+  addState(state: OwnedState): void {
     this.#states.push(state);
   }
 
   /**
-   * Does something as the owner. `task` runs when this node may append, in the same turn of the event loop: what it checks
-   * still holds when it begins to append. `segment`: the only one that it is meant for; `null`: any.
+   * Runs `task` as the owner. It starts in the event loop turn in which this node is ready to append, so its checks
+   * still hold when it appends. `segment` restricts the call to one segment; `null` accepts any.
    *
-   * @throws {NotLeaderError} if another node is the owner. Nothing was done.
+   * @throws {NotLeaderError} if another node is the owner. The task did not run.
    */
   async serve<T>(
     task: (nowMs: number) => T | Promise<T>,
@@ -74,24 +74,24 @@ export class SegmentOwner {
     for (let wait = this.#mustWait(deadlineMs); wait !== null; wait = this.#mustWait(deadlineMs)) {
       await wait;
     }
-    if (segment !== null && segment !== this.#segment) throw this.notOwner();
+    if (segment !== null && segment !== this.#segment) throw this.notOwnerError();
     return await task(clock.nowMs());
   }
 
   /**
-   * Appends to the segment whose state is loaded, all entries or none. Resolves when they are committed.
+   * Appends records atomically to the segment whose state is loaded. Resolves when they are committed.
    *
    * @throws {NotLeaderError} if another node is the owner. Nothing was appended.
    */
   async append(entries: KeyedMessages): Promise<void> {
     if (entries.count === 0) return;
     const led = this.#parts.routes.segments.led(this.#parts.topic);
-    if (led?.number !== this.#segment) throw this.notOwner();
+    if (led?.number !== this.#segment) throw this.notOwnerError();
     this.#writes++;
     try {
       await led.appendKeyedMessages(entries);
     } catch (error) {
-      if (isNotLeading(error)) throw this.notOwner();
+      if (isNotLeading(error)) throw this.notOwnerError();
       this.#isUncertain = true;
       throw error;
     } finally {
@@ -99,15 +99,15 @@ export class SegmentOwner {
     }
   }
 
-  /** Within {@link serve}: where the next entry will stand. `index` counts from the segment's first entry. */
+  /** The location of the next record. `index` is relative to the segment's base offset. Use within {@link serve}. */
   get next(): { segment: number; baseOffset: number; index: number } {
     const { baseOffset, number, writer } = this.#parts.routes.segments.led(this.#parts.topic)!;
     return { segment: number, baseOffset, index: writer.log.endOffset };
   }
 
   /**
-   * Resolves if no other node had become the owner before this call: the state that was loaded then was the newest. A
-   * lease can't tell, so it asks a majority.
+   * Confirms that no other node became the owner before this call, so the loaded state was current. A lease can't
+   * guarantee that, so it checks with a majority.
    *
    * @throws {NotLeaderError}
    */
@@ -115,21 +115,21 @@ export class SegmentOwner {
     const led = this.#parts.routes.segments.led(this.#parts.topic);
     const isOwner = led?.number === this.#segment &&
       await led.writer.confirmHighWatermark(() => true);
-    if (!isOwner) throw this.notOwner();
+    if (!isOwner) throw this.notOwnerError();
   }
 
-  /** Whether this node is the owner, as far as it knows. */
-  get isHere(): boolean {
+  /** Whether this node is the owner, according to local metadata. */
+  get isLocal(): boolean {
     return this.#leader === this.#parts.routes.nodeId;
   }
 
-  /** Whether another node is the owner, as far as this one knows. */
-  get isElsewhere(): boolean {
+  /** Whether another node is the owner, according to local metadata. */
+  get isRemote(): boolean {
     const leader = this.#leader;
     return leader !== null && leader !== this.#parts.routes.nodeId;
   }
 
-  /** Called when metadata of the topic changes, and regularly while somebody waits for an answer. */
+  /** Discards the state if ownership is lost. Called on metadata changes, and periodically while requests wait. */
   check(): void {
     if (this.#segment === 0) return;
     const { routes, topic } = this.#parts;
@@ -138,18 +138,19 @@ export class SegmentOwner {
     if (this.#leader !== routes.nodeId || hasLost) this.release();
   }
 
-  /** Lets go of the state. */
+  /** Discards the loaded state. */
   release(): void {
     this.#segment = 0;
     for (const state of this.#states) state.release();
   }
 
-  /** What those are told who ask the wrong node. */
-  notOwner(): NotLeaderError {
-    return new NotLeaderError(`this node doesn't lead ${this.#parts.topic}: ask which one does`);
+  /** Returns the error for a request that has reached a node other than the owner. */
+  notOwnerError(): NotLeaderError {
+    const text = `this node is not the leader of ${this.#parts.topic}: rediscover the coordinator`;
+    return new NotLeaderError(text);
   }
 
-  /** The node that leads the open segment; `null`: the topic isn't known here. */
+  /** The leader of the open segment, or `null` if the topic is not in local metadata. */
   get #leader(): number | null {
     const known = this.#parts.routes.partitionNow(this.#parts.topic);
     return known === undefined ? null : openSegmentOf(known).leader;
@@ -159,23 +160,23 @@ export class SegmentOwner {
     const { clock, routes, topic } = this.#parts;
     const led = routes.segments.led(topic);
     const isLoaded = led?.number === this.#segment;
-    // What is being written must be in the log, or certainly not, before the state is read from there.
+    // Appends in flight must succeed or fail before the state is loaded from the log.
     if (led !== undefined && !isLoaded && this.#writes === 0) {
       return this.#loading ??= this.#load(led.number).finally(() => this.#loading = null);
     }
     try {
       if (isLoaded) return led!.writer.mustWait();
     } catch (error) {
-      if (!(error instanceof SegmentClosedError)) throw this.notOwner();
+      if (!(error instanceof SegmentClosedError)) throw this.notOwnerError();
     }
-    // The next segment may be opened here in a moment.
-    if (this.#leader !== routes.nodeId || clock.nowMs() > deadlineMs) throw this.notOwner();
+    // This node may be about to open the next segment.
+    if (this.#leader !== routes.nodeId || clock.nowMs() > deadlineMs) throw this.notOwnerError();
     return routes.changeOf(topic, OPENING_CHECK_MS);
   }
 
   /**
-   * ⛔ Nothing is loaded if this node has led every segment since, and knows what became of everything that it wrote: then
-   * nobody else has decided anything, and those that wait for an answer can go on waiting.
+   * ⛔ Skips the reload if this node has led every segment since the last load and no append has an unknown outcome.
+   * No other node can have written in that case, so pending requests can keep waiting.
    */
   async #load(segment: number): Promise<void> {
     const { routes, topic } = this.#parts;
@@ -186,9 +187,9 @@ export class SegmentOwner {
       since?.length === segment - this.#segment;
     if (!isContinued) {
       this.release();
-      // ⛔ An append of unknown outcome may be in this segment. It would be committed after the log was read.
+      // ⛔ This segment may contain an append with an unknown outcome. It must not commit after the log is read.
       await routes.segments.led(topic)!.writer.allCommitted().catch(() => {
-        throw this.notOwner();
+        throw this.notOwnerError();
       });
       for (const state of this.#states) await state.load();
     }
@@ -197,7 +198,7 @@ export class SegmentOwner {
   }
 }
 
-/** Whether nothing is kept of an append that has failed with this error. */
+/** Whether an append that failed with this error was definitely not written. */
 export function isRejection(error: unknown): boolean {
   return ["notLeader", "diskFull", "tooLarge"].includes(errorCodeOf(error));
 }

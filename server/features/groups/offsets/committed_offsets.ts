@@ -1,7 +1,7 @@
 /**
- * Reads the log of committed offsets at any node, as clients do with any topic. So cursors are as durable and available as
- * messages (spec/DECISIONS.md, 30). Only the coordinator of groups moves them (`offset_writer.ts`), and the ordinary
- * compaction shortens the log.
+ * Reads the offsets topic on any node, like a consumer of an ordinary topic. Committed offsets are therefore as durable
+ * and available as messages (docs/internals/groups.md). Only the group coordinator writes to the topic
+ * (`offset_writer.ts`), and ordinary compaction bounds its size.
  *
  * @module
  */
@@ -16,20 +16,20 @@ import {
   TOPIC_SETTINGS,
 } from "../../../metadata/mod.ts";
 import { fetchPartition, findHighWatermark, type Routes } from "../../../partitions/mod.ts";
-import { type CommitMetadata, decodeEntry } from "./offset_record.ts";
+import { type CommitMetadata, decodeOffsetRecord } from "./offset_record.ts";
 import { OffsetTable } from "./offset_table.ts";
 
-/** The topic that keeps them. No client can use this name. */
+/** The name of the offsets topic. It is not a valid name for a client's topic. */
 export const INTERNAL_OFFSETS_TOPIC = "$offsets";
-/** Bytes of one read. Clients wait while its moves are decoded, 40 ms for a megabyte. */
+/** Maximum size of one read, in bytes. Decoding blocks the event loop for about 40 ms per megabyte. */
 const READ_BYTES = 128 * 1024;
 
-/** The open segment isn't compacted, and each new coordinator reads it. */
+/** Segment size. It is small because the open segment isn't compacted, and every new coordinator reads it. */
 const SEGMENT_BYTES = 2 * 1024 * 1024;
-/** Each `Idempotency-Key` and each checkpoint of Flink leaves a tombstone, and a new coordinator reads them, too. */
+/** Tombstone retention. It is short because each `Idempotency-Key` and each Flink checkpoint leaves a tombstone. */
 const TOMBSTONE_MS = 300_000;
 
-/** The settings of that topic. It has about a quarter more than its newest entries, and its open segment. */
+/** Returns the settings of the offsets topic. They keep it at about 125% of its live records, plus the open segment. */
 export function offsetsTopicSettingsOf(
   { bounds, maxSegmentBytes }: NodeConfig,
 ): Record<string, string> {
@@ -41,30 +41,30 @@ export function offsetsTopicSettingsOf(
   };
 }
 
-/** A position as it was committed, whatever was trimmed since. */
+/** A committed offset. It may be below the log start offset. */
 export interface CommittedGroupOffset {
   readonly offset: number;
-  /** `null`: it never expires. It was committed over HTTP, or by an operator. */
-  readonly note: CommitMetadata | null;
+  /** `null` if the offset never expires, because it was committed over HTTP or by an operator. */
+  readonly commitMetadata: CommitMetadata | null;
 }
 
-/** What they are made from. */
-export interface CursorsParts {
+/** Dependencies of {@link CommittedOffsets}. */
+export interface CommittedOffsetsParts {
   routes: Routes;
 }
 
-/** One per node. */
-export class Cursors {
-  readonly #parts: CursorsParts;
-  /** As of the last {@link refresh}. */
+/** Owns the node's offset table and keeps it in sync with the offsets topic. The coordinators and reports read it. */
+export class CommittedOffsets {
+  readonly #parts: CommittedOffsetsParts;
+  /** The state as of the last {@link refresh}. */
   readonly table: OffsetTable;
-  /** The current refresh, and the next one, which hasn't begun. */
+  /** The refresh in progress. `#nextRefresh` is the one queued behind it. */
   #refreshing: Promise<void> = Promise.resolve();
   #nextRefresh: Promise<void> | null = null;
-  /** When the table was empty or complete last, by the node's clock. */
+  /** Local time at which the table was last empty or fully caught up. */
   #completeMs = 0;
 
-  constructor(parts: CursorsParts) {
+  constructor(parts: CommittedOffsetsParts) {
     this.#parts = parts;
     const { memory } = parts.routes;
     this.table = new OffsetTable(memory.bytesOf("groups"));
@@ -72,56 +72,56 @@ export class Cursors {
   }
 
   /**
-   * The offsets of the partition's cursors, by name, as of the last {@link refresh}. Trimmed entries are skipped. There may
-   * be 300,000.
+   * Returns the partition's committed offsets by group, as of the last {@link refresh}. Offsets below the log start
+   * offset are raised to it. The result may have 300,000 entries.
    */
   of(partition: PartitionInfo): Map<string, number> {
     const first = logStartOffsetOf(partition);
-    const cursors = [...this.table.committedOffsetsOf(partition)].sort(([a], [b]) =>
+    const committedOffsets = [...this.table.committedOffsetsOf(partition)].sort(([a], [b]) =>
       a < b ? -1 : 1
     );
-    return new Map(cursors.map(([name, { offset }]) => [name, Math.max(offset, first)]));
+    return new Map(committedOffsets.map(([name, { offset }]) => [name, Math.max(offset, first)]));
   }
 
   /**
-   * The positions of one cursor in several partitions; `null`: in all that it has moved in. Partitions where it never
-   * moved are missing in the result.
+   * Returns a group's committed offsets for the given partitions, or for all if `null`. Partitions without a committed
+   * offset are omitted.
    */
-  async positionsOf(
-    cursor: string,
+  async fetchOffsets(
+    groupId: string,
     partitions: readonly string[] | null,
   ): Promise<Map<string, CommittedGroupOffset>> {
     await this.refresh();
     const found = new Map<string, CommittedGroupOffset>();
     for (const name of partitions ?? this.table.partitions.map(({ name }) => name)) {
       const known = this.#parts.routes.partitionNow(name);
-      const position = known && this.table.placeOf(known, cursor);
-      if (position !== undefined) found.set(name, position);
+      const stored = known && this.table.offsetOf(known, groupId);
+      if (stored !== undefined) found.set(name, stored);
     }
     return found;
   }
 
-  /** Reads all moves that were committed before the call. Calls at the same time share a refresh. */
+  /** Reads all records that were committed before the call. Concurrent calls share a refresh. */
   refresh(): Promise<void> {
     this.#nextRefresh ??= this.#refreshing.catch(() => {}).then(() => {
       this.#nextRefresh = null;
-      return this.#refreshing = this.#readNewMoves();
+      return this.#refreshing = this.#catchUp();
     });
     return this.#nextRefresh;
   }
 
-  async #readNewMoves(): Promise<void> {
+  async #catchUp(): Promise<void> {
     const { routes } = this.#parts;
     const startMs = routes.nowMs();
     if (this.table.end === 0) this.#completeMs = startMs;
-    let end = await this.#endOfMoves();
+    let end = await this.#findEnd();
     while (this.table.end < end) {
       const from = this.table.end;
-      const isCompacted = await this.#readSome(end);
-      // ⛔ An entry may be gone because of a later one behind the end that was read above. That is in a sealed segment.
+      const isCompacted = await this.#readChunk(end);
+      // ⛔ Compaction may have removed a record in favor of one beyond `end`. That record is in a sealed segment.
       if (isCompacted) end = Math.max(end, openSegmentOf(this.#topic!).baseOffset);
-      // A recovery may have lost entries: then the topic ends before that end.
-      else if (this.table.end === from) end = await this.#endOfMoves();
+      // If a recovery has lost records, the high watermark is now below `end`.
+      else if (this.table.end === from) end = await this.#findEnd();
     }
     this.#completeMs = Math.max(this.#completeMs, startMs);
   }
@@ -135,43 +135,43 @@ export class Cursors {
     this.#completeMs = this.#parts.routes.nowMs();
   }
 
-  /** Also empties the table if it may have entries that were lost. Other moves have taken their offsets. */
-  async #endOfMoves(): Promise<number> {
+  /** Returns the high watermark. Clears the table if it may contain lost records, whose offsets have been reused. */
+  async #findEnd(): Promise<number> {
     const end = await findHighWatermark(this.#parts.routes, INTERNAL_OFFSETS_TOPIC).catch(
       (error) => {
-        if (errorCodeOf(error) === "unknownTopic") return 0; // no cursor has moved yet
+        if (errorCodeOf(error) === "unknownTopic") return 0; // no offset was committed yet
         throw error;
       },
     );
     const segments = this.#topic?.segments ?? [];
-    // ⛔ By the next segment's number: a segment that compaction has joined has the number of its first part.
+    // ⛔ Compare the next segment's number, because a segment merged by compaction has the number of its first part.
     const afterLoss = segments[segments.findLastIndex(({ mayHaveLost }) => mayHaveLost) + 1];
     if (afterLoss !== segments[0] && afterLoss!.number > this.table.checkedSegment) this.#restart();
     this.table.checkedSegment = segments.at(-1)?.number ?? 0;
     return end;
   }
 
-  /** Returns whether it may have read a compacted log. */
-  async #readSome(end: number): Promise<boolean> {
+  /** Reads and applies one chunk of the topic. Returns whether it may have come from a compacted segment. */
+  async #readChunk(end: number): Promise<boolean> {
     const { routes } = this.#parts;
     const { table } = this;
     const spec = { offset: table.end, count: end - table.end, maxBytes: READ_BYTES };
     const entries = await fetchPartition(routes, INTERNAL_OFFSETS_TOPIC, spec).catch((error) => {
-      if (errorCodeOf(error) === "offsetOutOfRange") return null; // entries were lost
+      if (errorCodeOf(error) === "offsetOutOfRange") return null; // records were lost
       throw error;
     });
     if (entries === null) return false;
     const topic = this.#topic!;
     const isCompacted = segmentAt(topic, spec.offset).generation > 0;
     const tombstoneMs = valueOf(TOPIC_SETTINGS.deleteRetentionMs, topic.topic.settings);
-    // ⛔ C7. Otherwise a group that was forgotten meanwhile stays here: its tombstone may be gone, too.
+    // ⛔ C7: reload after a long gap. Otherwise a deleted group could stay in the table, if its tombstone has expired.
     if (isCompacted && routes.nowMs() - this.#completeMs > tombstoneMs / 2) this.#restart();
     else {
-      // The coordinator's own appends may have moved the table on meanwhile.
+      // The coordinator's own appends may have advanced the table during the fetch.
       const reader = new MessageReader({ firstOffset: spec.offset, ...entries }, {
         offset: table.end,
       });
-      while (reader.next()) table.apply(decodeEntry(reader.message()), reader.offset);
+      while (reader.next()) table.apply(decodeOffsetRecord(reader.message()), reader.offset);
       table.end = Math.max(table.end, reader.endOffset);
     }
     entries.release?.();

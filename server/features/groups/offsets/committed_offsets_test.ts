@@ -4,10 +4,10 @@ import { SimClock } from "../../../../tests/sim/world/mod.ts";
 import { MemoryBudget } from "../../../common/mod.ts";
 import { type Command, MetadataState } from "../../../metadata/mod.ts";
 import type { Routes } from "../../../partitions/mod.ts";
-import { Cursors, INTERNAL_OFFSETS_TOPIC } from "./committed_offsets.ts";
+import { CommittedOffsets, INTERNAL_OFFSETS_TOPIC } from "./committed_offsets.ts";
 import { NO_TRANSACTIONS } from "../../../replication/mod.ts";
 
-Deno.test("Cursors.refresh() ends if a recovery loses moves after their end was read", async () => {
+Deno.test("CommittedOffsets.refresh() terminates if a recovery loses records below the high watermark that it read", async () => {
   const state = new MetadataState();
   for (const topic of ["t", INTERNAL_OFFSETS_TOPIC]) {
     const command: Command = {
@@ -43,7 +43,7 @@ Deno.test("Cursors.refresh() ends if a recovery loses moves after their end was 
       return Promise.resolve(replies.shift());
     },
   });
-  const cursors = new Cursors({ routes });
-  await cursors.refresh();
-  assert.deepEqual(cursors.of(state.partitions.get("t")!), new Map());
+  const committedOffsets = new CommittedOffsets({ routes });
+  await committedOffsets.refresh();
+  assert.deepEqual(committedOffsets.of(state.partitions.get("t")!), new Map());
 });

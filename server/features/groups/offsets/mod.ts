@@ -1,6 +1,7 @@
 /**
- * Committed offsets: positions in partitions that consumers choose, and the cluster keeps in a log. (The shared cursor of `GET`
- * is in replication/leader/shared_cursor.ts.) Any node reads them here, and `groups/` moves them. Uses coordination, messages, metadata and partitions.
+ * Committed offsets, stored in the offsets topic. Any node reads them, and the group coordinator writes them. The
+ * shared cursor of `GET` is separate (replication/leader/shared_cursor.ts). Uses `../coordination`, `metadata`,
+ * `partitions`, `quotas` and `records`.
  *
  * @module
  */

@@ -1,6 +1,5 @@
 /**
- * The committed offsets, the states of all groups, and the transactional ids, as the entries of one topic tell
- * them (`offset_record.ts`).
+ * The in-memory view of the offsets topic (`offset_record.ts`): committed offsets, group states and transactional ids.
  *
  * @module
  */
@@ -9,74 +8,74 @@ import { Shares } from "../../../quotas/mod.ts";
 import { shareBytes } from "../../../common/mod.ts";
 import {
   type CommitMetadata,
-  GROUP_ITSELF,
-  type Move,
+  GROUP_STATE,
+  type OffsetCommit,
   type OffsetRecord,
   type OffsetRecordKey,
   type PartitionIdentity,
 } from "./offset_record.ts";
 
-/** What a position or a saved group takes in each node, without its texts, bytes. */
-export const POSITION_BYTES = 400;
+/** Memory that each node uses per committed offset or group state, excluding strings, in bytes. */
+export const OFFSET_BYTES = 400;
 
-interface Place {
+interface OffsetValue {
   readonly offset: number;
-  /** `null`: a text client has moved it. */
-  readonly note: CommitMetadata | null;
-  /** See {@link Move.storedAt}. */
+  /** `null` if the offset never expires. */
+  readonly commitMetadata: CommitMetadata | null;
+  /** See {@link OffsetCommit.storedAt}. */
   readonly storedAt: number;
 }
 
-/** Where a cursor is in one partition. */
-export interface StoredOffset extends OffsetRecordKey, Place {}
+/** A committed offset with its key. */
+export interface StoredOffset extends OffsetRecordKey, OffsetValue {}
 
-/** The cursors of one partition, by their names. */
-interface PartitionCursors {
+/** The committed offsets of one partition, by group id. */
+interface PartitionOffsets {
   readonly partition: PartitionIdentity;
-  readonly places: Map<string, Place>;
+  readonly byGroup: Map<string, OffsetValue>;
 }
 
-/** All cursors of one name, and the group of that name. */
+/** Memory accounting for a group's committed offsets and persisted state. */
 export interface GroupOffsets {
-  /** "": unknown. */
+  /** Empty if unknown. */
   owner: string;
-  /** What they take of the owner's share. */
+  /** Memory charged to the owner's share. */
   bytes: number;
-  /** Sequence number of their last use: a move, a skipped commit, or a saved state of the group. Each use raises it. */
+  /** Sequence number of the last use, for LRU eviction. A use is a commit, written or skipped, or a state write. */
   usedAt: number;
 }
 
-/** The entries of a transactional id. */
+/** The stored records of a transactional id. */
 export interface StoredId {
   readonly state: Uint8Array;
-  /** What was added to its open transaction since, in order. */
+  /** The changes to the open transaction since `state`, in log order. */
   readonly changes: readonly Uint8Array[];
 }
 
 const NO_CHANGES: readonly Uint8Array[] = [];
 
-/** What all entries before `end` say. */
+/** Holds the state that results from all records before `end`. Refreshes and the offset writer apply records to it. */
 export class OffsetTable {
-  /** The offset to read on from. */
+  /** The offset of the next record to apply. */
   end = 0;
-  /** It has no entry that the seal of an earlier segment than this one has lost. */
+  /** The table contains no record that was lost in the recovery of a segment before this one. */
   checkedSegment = 0;
-  /** By {@link idOf}. A deleted topic's cursors stay until their tombstones come. */
-  readonly #partitions: Map<string, PartitionCursors> = new Map();
-  /** By the name of the cursors. */
+  /** Keyed by {@link idOf}. The offsets of a deleted topic remain until their tombstones are applied. */
+  readonly #partitions: Map<string, PartitionOffsets> = new Map();
+  /** Keyed by group id. */
   readonly #names: Map<string, GroupOffsets> = new Map();
   readonly #transactionalIds: Map<string, StoredId> = new Map();
-  /** Number of uses so far. ⛔ Not the log's offset: a skipped commit doesn't advance that. */
+  /** Number of uses so far. ⛔ The log offset can't replace it, because a skipped commit doesn't advance the log. */
   #uses = 0;
-  /** What the owners have of the memory for groups. The coordinator adds what only it knows. */
+  /** Each owner's usage of the memory for groups. The coordinator adds the memory of its loaded groups. */
   readonly shares: Shares;
 
-  /** @param bytesMax Memory of all groups and cursors. Each node keeps their positions, and one of them the members. */
+  /** @param bytesMax Memory limit for all groups. Every node holds their offsets, and the coordinator their members. */
   constructor(bytesMax: number = shareBytes("groups")) {
     this.shares = new Shares(bytesMax);
   }
 
-  /** Forgets everything, to read the topic from its beginning. */
+  /** Clears the table, so that the topic is read again from the start. */
   restart(): void {
     this.#partitions.clear();
     for (const { bytes, owner } of this.#names.values()) this.shares.add(owner, -bytes);
@@ -85,10 +84,10 @@ export class OffsetTable {
     this.end = 0;
   }
 
-  /** Applies the next entry, which has this offset. */
+  /** Applies the next record, which is at `offset` in the offsets topic. */
   apply(entry: OffsetRecord, offset: number): void {
     this.end = offset + 1;
-    if (entry.kind === "move") this.#move(entry, offset);
+    if (entry.kind === "offset") this.#applyCommit(entry, offset);
     else if (entry.kind === "change") this.#change(entry.name, entry.change);
     else if (entry.state === null) this.#transactionalIds.delete(entry.name);
     else {this.#transactionalIds.set(entry.name, {
@@ -97,7 +96,7 @@ export class OffsetTable {
       });}
   }
 
-  /** Without a state, the change is outdated: compaction has removed that state because a later one follows. */
+  /** Applies a change. A change without a state is obsolete: compaction removed the state in favor of a later one. */
   #change(name: string, change: Uint8Array | null): void {
     const known = this.#transactionalIds.get(name);
     if (known === undefined || change === null) return;
@@ -105,17 +104,17 @@ export class OffsetTable {
     else this.#transactionalIds.set(name, { state: known.state, changes: [change.slice()] });
   }
 
-  #move(move: Move & { owner: string }, at: number): void {
-    const { cursor, note, offset, owner, partition, storedAt = at } = move;
+  #applyCommit(commit: OffsetCommit & { owner: string }, at: number): void {
+    const { groupId, commitMetadata, offset, owner, partition, storedAt = at } = commit;
     const id = idOf(partition);
-    const places = this.#partitions.get(id)?.places ?? new Map<string, Place>();
-    if (places.size === 0) this.#partitions.set(id, { partition, places });
-    const growth = bytesOf(cursor, move) - bytesOf(cursor, places.get(cursor));
-    if (offset === null) places.delete(cursor);
-    else places.set(cursor, { offset, note, storedAt });
-    if (places.size === 0) this.#partitions.delete(id);
+    const byGroup = this.#partitions.get(id)?.byGroup ?? new Map<string, OffsetValue>();
+    if (byGroup.size === 0) this.#partitions.set(id, { partition, byGroup });
+    const growth = bytesOf(groupId, commit) - bytesOf(groupId, byGroup.get(groupId));
+    if (offset === null) byGroup.delete(groupId);
+    else byGroup.set(groupId, { offset, commitMetadata, storedAt });
+    if (byGroup.size === 0) this.#partitions.delete(id);
 
-    const named = this.#names.get(cursor) ?? { owner, bytes: 0, usedAt: 0 };
+    const named = this.#names.get(groupId) ?? { owner, bytes: 0, usedAt: 0 };
     if (owner !== "" && owner !== named.owner) {
       this.shares.add(named.owner, -named.bytes);
       this.shares.add(owner, named.bytes);
@@ -124,68 +123,68 @@ export class OffsetTable {
     named.bytes += growth;
     if (offset !== null) named.usedAt = ++this.#uses;
     this.shares.add(named.owner, growth);
-    if (named.bytes === 0) this.#names.delete(cursor);
-    else this.#names.set(cursor, named);
+    if (named.bytes === 0) this.#names.delete(groupId);
+    else this.#names.set(groupId, named);
   }
 
-  /** Counts the name as used now, for a commit that is not written. Only the coordinator's table knows of it. */
-  markUsed(cursor: string): void {
-    this.#names.get(cursor)!.usedAt = ++this.#uses;
+  /** Marks the group as recently used, for a skipped commit. This affects only the coordinator's table. */
+  markUsed(groupId: string): void {
+    this.#names.get(groupId)!.usedAt = ++this.#uses;
   }
 
-  /** Whether an earlier entry with the same key has a value. */
+  /** Whether the table has a value for the record's key. */
   has(entry: OffsetRecord): boolean {
-    if (entry.kind === "move") return this.placeOf(entry.partition, entry.cursor) !== undefined;
+    if (entry.kind === "offset") return this.offsetOf(entry.partition, entry.groupId) !== undefined;
     return entry.kind === "id" && this.#transactionalIds.has(entry.name);
   }
 
-  /** The states of the transactional ids, by their names. */
+  /** The stored records of each transactional id. */
   get transactionalIds(): ReadonlyMap<string, StoredId> {
     return this.#transactionalIds;
   }
 
-  /** How much more of its owner's share these moves take, as far as this table knows, bytes. */
-  growthBy(moves: readonly Move[]): number {
-    return moves.reduce((growth, move) => {
-      const known = this.placeOf(move.partition, move.cursor);
-      return growth + bytesOf(move.cursor, move) - bytesOf(move.cursor, known);
+  /** Returns the additional memory that these commits would use, in bytes. */
+  growthBy(commits: readonly OffsetCommit[]): number {
+    return commits.reduce((growth, commit) => {
+      const known = this.offsetOf(commit.partition, commit.groupId);
+      return growth + bytesOf(commit.groupId, commit) - bytesOf(commit.groupId, known);
     }, 0);
   }
 
-  /** All names that have a position or a saved group. */
+  /** All groups that have a committed offset or a persisted state. */
   get names(): ReadonlyMap<string, Readonly<GroupOffsets>> {
     return this.#names;
   }
 
-  /** The partition's cursors, by name. Those of {@link GROUP_ITSELF} have the states of the groups as their notes. */
-  committedOffsetsOf(partition: PartitionIdentity): ReadonlyMap<string, Place> {
-    return this.#partitions.get(idOf(partition))?.places ?? new Map();
+  /** Returns the partition's offsets by group. For {@link GROUP_STATE}, the commit metadata holds the group state. */
+  committedOffsetsOf(partition: PartitionIdentity): ReadonlyMap<string, OffsetValue> {
+    return this.#partitions.get(idOf(partition))?.byGroup ?? new Map();
   }
 
-  /** The position of one cursor, with what a Kafka client has added to it. */
-  placeOf(partition: PartitionIdentity, cursor: string): Place | undefined {
-    return this.#partitions.get(idOf(partition))?.places.get(cursor);
+  /** Returns a group's committed offset for a partition, with its commit metadata. */
+  offsetOf(partition: PartitionIdentity, groupId: string): OffsetValue | undefined {
+    return this.#partitions.get(idOf(partition))?.byGroup.get(groupId);
   }
 
-  /** The partitions with cursors. Some may have been deleted. */
+  /** The partitions that have committed offsets. They may include partitions of deleted topics. */
   get partitions(): PartitionIdentity[] {
     return Array.from(this.#partitions.values(), ({ partition }) => partition)
-      .filter(({ name }) => name !== GROUP_ITSELF.name);
+      .filter(({ name }) => name !== GROUP_STATE.name);
   }
 
-  /** The positions of all cursors, or of one. */
+  /** Yields the committed offsets of all groups, or of one. */
   *positions(wanted: string | null = null): Iterable<StoredOffset> {
-    for (const position of this.places(wanted)) {
-      if (position.partition.name !== GROUP_ITSELF.name) yield position;
+    for (const stored of this.entries(wanted)) {
+      if (stored.partition.name !== GROUP_STATE.name) yield stored;
     }
   }
 
-  /** The same with the states of groups, whose partition is {@link GROUP_ITSELF}. */
-  *places(wanted: string | null = null): Iterable<StoredOffset> {
-    for (const { partition, places } of this.#partitions.values()) {
-      for (const cursor of wanted === null ? places.keys() : [wanted]) {
-        const place = places.get(cursor);
-        if (place !== undefined) yield { partition, cursor, ...place };
+  /** Yields the committed offsets and also the group states, whose partition is {@link GROUP_STATE}. */
+  *entries(wanted: string | null = null): Iterable<StoredOffset> {
+    for (const { partition, byGroup } of this.#partitions.values()) {
+      for (const groupId of wanted === null ? byGroup.keys() : [wanted]) {
+        const value = byGroup.get(groupId);
+        if (value !== undefined) yield { partition, groupId, ...value };
       }
     }
   }
@@ -195,10 +194,10 @@ function idOf({ topicEpoch, name }: PartitionIdentity): string {
   return `${topicEpoch} ${name}`;
 }
 
-/** What a position takes of its owner's share. */
+/** Returns the memory that a committed offset uses in its owner's share. */
 export function bytesOf(
-  cursor: string,
-  { note, offset }: Pick<Move, "note" | "offset"> = { note: null, offset: null },
+  groupId: string,
+  { commitMetadata, offset }: Pick<OffsetCommit, "commitMetadata" | "offset"> = { commitMetadata: null, offset: null },
 ): number {
-  return offset === null ? 0 : POSITION_BYTES + cursor.length + (note?.metadata.length ?? 0);
+  return offset === null ? 0 : OFFSET_BYTES + groupId.length + (commitMetadata?.metadata.length ?? 0);
 }

@@ -3,22 +3,22 @@ import fc from "fast-check";
 import { type KeyedMessage, keyedMessagesOf } from "../../../../tests/helpers/keyed_messages.ts";
 import { crc32cByTables } from "../../../../storage/mod.ts";
 import { ValueBatches } from "../../../records/mod.ts";
-import { decodeEntry, GROUP_ITSELF } from "./offset_record.ts";
-import { OffsetTable, POSITION_BYTES } from "./offset_table.ts";
+import { decodeOffsetRecord, GROUP_STATE } from "./offset_record.ts";
+import { OffsetTable, OFFSET_BYTES } from "./offset_table.ts";
 import { OffsetAppend } from "./offset_writer.ts";
 
-/** Two lives of one topic, whose entries come in any order. */
+/** Two epochs of one topic, whose records arrive in any order. */
 const PARTITIONS = [
   { name: "t", topicEpoch: 1 },
   { name: "t", topicEpoch: 9 },
   { name: "u", topicEpoch: 1 },
-  GROUP_ITSELF,
+  GROUP_STATE,
 ];
 const OWNERS = ["", "alice", "bob"];
 
 const steps = fc.array(
   fc.record({
-    /** `null`: a transactional id. */
+    /** `null` for a transactional id. */
     partition: fc.option(fc.constantFrom(...PARTITIONS)),
     name: fc.constantFrom("a", "b"),
     offset: fc.option(fc.nat(100), { freq: 4 }),
@@ -30,27 +30,27 @@ const steps = fc.array(
 
 type Steps = typeof steps extends fc.Arbitrary<infer T> ? T : never;
 
-/** The log, and the last position or state of everything in it. */
+/** Returns the log, and the latest offset or state for each key. */
 function written(steps: Steps): { log: KeyedMessage[]; expected: Map<string, unknown> } {
   const storageQuotas = { isLimited: () => false, charge: () => {} };
   const parts = { storedBefore: () => -1, isNew: () => true, storageQuotas };
-  const append = new OffsetAppend(0, { parts, payer: "" });
+  const append = new OffsetAppend(0, { parts, quotaOwner: "" });
   const expected = new Map<string, unknown>();
   for (const { metadata, name, offset, owner, partition } of steps) {
-    const note = metadata === null ? null : { leaderEpoch: -1, committedMs: 5, metadata };
+    const commitMetadata = metadata === null ? null : { leaderEpoch: -1, committedMs: 5, metadata };
     if (partition === null) append.saveId(name, offset === null ? null : Uint8Array.of(offset));
-    else append.move({ partition, cursor: name, offset, note }, owner);
+    else append.commit({ partition, groupId: name, offset, commitMetadata }, owner);
     const key = JSON.stringify([partition, name]);
     if (offset === null) expected.delete(key);
-    else expected.set(key, partition === null ? offset : { offset, note });
+    else expected.set(key, partition === null ? offset : { offset, commitMetadata });
   }
   return { log: keyedMessagesOf(append.entries, 0), expected };
 }
 
 function contentsOf(table: OffsetTable): Map<string, unknown> {
   const found = new Map<string, unknown>();
-  for (const { cursor, note, offset, partition } of table.places()) {
-    found.set(JSON.stringify([partition, cursor]), { offset, note });
+  for (const { groupId, commitMetadata, offset, partition } of table.entries()) {
+    found.set(JSON.stringify([partition, groupId]), { offset, commitMetadata });
   }
   for (const [name, { state: [byte] }] of table.transactionalIds) {
     found.set(JSON.stringify([null, name]), byte);
@@ -58,7 +58,7 @@ function contentsOf(table: OffsetTable): Map<string, unknown> {
   return found;
 }
 
-Deno.test("OffsetTable has the last entry of each key, wherever it goes on in a compacted log", () => {
+Deno.test("OffsetTable has the latest record of each key, wherever it resumes in a compacted log", () => {
   fc.assert(
     fc.property(steps, fc.nat(40), (steps, read) => {
       const { expected, log } = written(steps);
@@ -70,7 +70,7 @@ Deno.test("OffsetTable has the last entry of each key, wherever it goes on in a 
       ];
       for (const messages of readers) {
         const table = new OffsetTable();
-        for (const message of messages) table.apply(decodeEntry(message), message.offset);
+        for (const message of messages) table.apply(decodeOffsetRecord(message), message.offset);
         assert.deepEqual(contentsOf(table), expected);
       }
     }),
@@ -78,14 +78,14 @@ Deno.test("OffsetTable has the last entry of each key, wherever it goes on in a 
   );
 });
 
-Deno.test("OffsetTable counts for each owner what its cursors and groups take, whatever happened before", () => {
+Deno.test("OffsetTable tracks each owner's memory usage for any sequence of records", () => {
   fc.assert(fc.property(steps, (steps) => {
     const table = new OffsetTable();
-    for (const message of written(steps).log) table.apply(decodeEntry(message), message.offset);
+    for (const message of written(steps).log) table.apply(decodeOffsetRecord(message), message.offset);
     const byOwner = new Map<string, number>();
-    for (const { cursor, note } of table.places()) {
-      const { owner } = table.names.get(cursor)!;
-      const bytes = POSITION_BYTES + cursor.length + (note?.metadata.length ?? 0);
+    for (const { groupId, commitMetadata } of table.entries()) {
+      const { owner } = table.names.get(groupId)!;
+      const bytes = OFFSET_BYTES + groupId.length + (commitMetadata?.metadata.length ?? 0);
       byOwner.set(owner, (byOwner.get(owner) ?? 0) + bytes);
     }
     for (const owner of OWNERS) {
@@ -96,32 +96,32 @@ Deno.test("OffsetTable counts for each owner what its cursors and groups take, w
   }));
 });
 
-Deno.test("OffsetAppend doesn't store a long name for each partition, and charges for the tombstones", () => {
+Deno.test("OffsetAppend compresses long group ids, and prepays tombstones", () => {
   let charged = 0;
   const charge = (_user: string, _account: string, bytes: number) => void (charged += bytes);
   const storageQuotas = { isLimited: () => true, charge };
   const parts = { storedBefore: () => -1, isNew: () => true, storageQuotas };
-  const append = new OffsetAppend(0, { parts, payer: "ann" });
-  const cursor = fc.sample(fc.string({ minLength: 1000, maxLength: 1000 }), { seed: 1 })[0]!;
+  const append = new OffsetAppend(0, { parts, quotaOwner: "ann" });
+  const groupId = fc.sample(fc.string({ minLength: 1000, maxLength: 1000 }), { seed: 1 })[0]!;
   for (let index = 0; index < 1000; index++) {
-    append.move({
+    append.commit({
       partition: { name: `t/${index}`, topicEpoch: 1 },
-      cursor,
+      groupId,
       offset: 1,
-      note: null,
+      commitMetadata: null,
     });
   }
   const batches = new ValueBatches({ clock: { wallMs: () => 0 }, crc32c: crc32cByTables });
   assert.ok(batches.pack(append.entries, 0).bytes.length < 100_000);
-  assert.deepEqual(keyedMessagesOf(append.entries, 0).map(decodeEntry), append.said);
-  assert.ok(charged > 2 * 1000 * cursor.length);
+  assert.deepEqual(keyedMessagesOf(append.entries, 0).map(decodeOffsetRecord), append.records);
+  assert.ok(charged > 2 * 1000 * groupId.length);
 });
 
-Deno.test("OffsetTable.markUsed() makes a name the newest, also while the log doesn't grow", () => {
+Deno.test("OffsetTable.markUsed() makes a group the most recently used without a log append", () => {
   const table = new OffsetTable();
   const step = { partition: PARTITIONS[0]!, offset: 1, metadata: "", owner: "" };
   for (const message of written([{ ...step, name: "a" }, { ...step, name: "b" }]).log) {
-    table.apply(decodeEntry(message), message.offset);
+    table.apply(decodeOffsetRecord(message), message.offset);
   }
   const usedAt = (name: string) => table.names.get(name)!.usedAt;
   for (const name of ["a", "b", "a", "a"]) {

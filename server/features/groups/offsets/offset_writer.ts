@@ -1,12 +1,12 @@
 /**
- * Appends entries to the topic of cursors, at the node that owns it. Its table gets them when they are committed, and needn't
- * read them back.
+ * Appends records to the offsets topic on the node that owns it. Committed records are applied directly to the local
+ * table, which avoids reading them back.
  *
- * ⛔ The last entry of a key counts, and compaction removes the others. So a move that is outdated must not be appended: a
- * transaction's offset that a later commit has replaced, or the tombstone of a cursor that has moved since it was found
- * unused. Appends that are still on their way count for that, too.
+ * ⛔ The latest record for a key wins, and compaction removes the others. So a stale record must not be appended: a
+ * transactional offset that a later commit has replaced, or the tombstone of an offset that was committed again after
+ * it was found unused. These checks include appends in flight.
  *
- * Each entry is charged to the quota of its append's payer. The first entry of a key also pays for its later tombstone.
+ * Each record is charged to its append's quota owner. The first record for a key also prepays its tombstone.
  *
  * @module
  */
@@ -15,51 +15,51 @@ import { isRejection, type SegmentOwner } from "../coordination/mod.ts";
 import { KeyedMessages } from "../../../records/mod.ts";
 import { ENTRY_OVERHEAD_BYTES, type StorageQuotas } from "../../../quotas/mod.ts";
 import {
-  decodeEntry,
+  decodeOffsetRecord,
   encodeChangeKey,
   encodeIdKey,
   encodeOffsetKey,
-  encodePosition,
-  type Move,
+  encodeOffsetValue,
+  type OffsetCommit,
   type OffsetRecord,
   type OffsetRecordKey,
 } from "./offset_record.ts";
 import type { OffsetTable, StoredOffset } from "./offset_table.ts";
 
-/** An append of many items ends with the one that reaches so many entries. Twice as many of the longest keys fit into one. */
+/** Target number of records per append in a bulk operation. Twice as many maximum-length keys still fit into one. */
 export const APPEND_BATCH_MESSAGES = 1000;
-/** A commit that changes nothing is written if the stored one is this old, in milliseconds. That keeps its group from expiring. */
+/** A redundant commit is still written if the stored one is this old, in milliseconds, so the group doesn't expire. */
 export const COMMIT_RENEWAL_MS: number = 3600 * 1000;
-/** Groups whose last pending offset is remembered. Beyond that, the next commit of every group is written. */
+/** Maximum number of groups in `#pendingAt`. On overflow, the next commit of every group is written. */
 const PENDING_GROUPS_MAX = 10_000;
-/** Where a cursor was stored that isn't there. */
-const NOWHERE = -1;
-/** What a batch adds to the key and value of each entry, bytes. */
+/** The `storedAt` of a key that has no committed offset. */
+const NOT_STORED = -1;
+/** Record batch overhead per record, in addition to the key and value, in bytes. */
 const FRAMING_BYTES = 10;
-/** The payer of tombstones that the coordinator writes by itself: they were charged with the entries that they remove. */
+/** The quota owner of the coordinator's own tombstones. They were charged with the records that they delete. */
 export const PREPAID = "";
 
-/** Whose share a cursor is part of, and whose quota counts its entries. */
+/** The user whose memory share holds an offset, and the user whose storage quota pays for its records. */
 export interface Accounting {
-  /** Empty: the same as before. */
+  /** Empty if unchanged. */
   readonly owner: string;
-  readonly payer: string;
+  readonly quotaOwner: string;
 }
 
-/** What an append asks its writer. */
+/** The dependencies that the writer passes to each append. */
 interface AppendParts {
   readonly storedBefore: (key: OffsetRecordKey, id: string) => number;
   readonly isNew: (entry: OffsetRecord) => boolean;
   readonly storageQuotas: Pick<StorageQuotas, "charge" | "isLimited">;
 }
 
-/** One per coordinator. Use it within `SegmentOwner.serve()`. */
+/** Owns the appends in flight to the offsets topic. Both coordinators call it, within `SegmentOwner.serve()`. */
 export class OffsetWriter {
   readonly #log: SegmentOwner;
   readonly #table: OffsetTable;
   readonly #appendParts: AppendParts;
-  /** What the log has taken and the table doesn't have yet, in the log's order. */
-  #unread: OffsetAppend[] = [];
+  /** Appends that the log has accepted but that are not applied to the table yet, in log order. */
+  #unapplied: OffsetAppend[] = [];
   /** For each group, the log offset at which a transaction last added offsets. */
   readonly #pendingAt: Map<string, number> = new Map();
   /** All offsets that `#pendingAt` doesn't cover became pending before this log offset. */
@@ -76,97 +76,97 @@ export class OffsetWriter {
     };
     this.#log = log;
     this.#table = table;
-    log.keep({ load: () => this.#forgetPending(table.end), release: () => this.#unread = [] });
+    log.addState({ load: () => this.#resetPending(table.end), release: () => this.#unapplied = [] });
   }
 
-  /** Begins an append. ⛔ Pass it to {@link append} in the same turn. */
-  begin(payer: string): OffsetAppend {
+  /** Starts an append. ⛔ Pass it to {@link append} in the same event loop turn. */
+  begin(quotaOwner: string): OffsetAppend {
     const { baseOffset, index } = this.#log.next;
-    return new OffsetAppend(baseOffset + index, { payer, parts: this.#appendParts });
+    return new OffsetAppend(baseOffset + index, { quotaOwner, parts: this.#appendParts });
   }
 
-  readonly #storedAt = ({ cursor, partition }: OffsetRecordKey, id: string): number =>
-    this.#unread.findLast(({ stored }) => stored.has(id))?.stored.get(id) ??
-      this.#table.placeOf(partition, cursor)?.storedAt ?? NOWHERE;
+  readonly #storedAt = ({ groupId, partition }: OffsetRecordKey, id: string): number =>
+    this.#unapplied.findLast(({ stored }) => stored.has(id))?.stored.get(id) ??
+      this.#table.offsetOf(partition, groupId)?.storedAt ?? NOT_STORED;
 
   /** See `SegmentOwner.append()`. */
   async append(append: OffsetAppend): Promise<void> {
     if (append.entries.count === 0) return;
     const committed = this.#log.append(append.entries);
     const { baseOffset, index, segment } = this.#log.next;
-    const unread = this.#unread, table = this.#table;
-    // The log may have refused it at once.
-    if (baseOffset + index === append.end) unread.push(append);
+    const unapplied = this.#unapplied, table = this.#table;
+    // The log may have rejected the append synchronously.
+    if (baseOffset + index === append.end) unapplied.push(append);
     try {
       await committed;
     } catch (error) {
-      // After an unknown outcome it stays: it is committed if a later one is.
-      if (isRejection(error) && unread.includes(append)) unread.splice(unread.indexOf(append), 1);
+      // An append with an unknown outcome stays in the list, because it is committed if a later one is.
+      if (isRejection(error) && unapplied.includes(append)) unapplied.splice(unapplied.indexOf(append), 1);
       throw error;
     }
-    // The table may be ahead, since it has read the log, or behind, since it reads it anew.
-    while (unread.length > 0 && unread[0]!.end <= append.end && unread[0]!.start <= table.end) {
-      const { end, said, start } = unread.shift()!;
-      while (table.end < end) table.apply(said[table.end - start]!, table.end);
+    // The table may be ahead after a refresh, or behind during a reload.
+    while (unapplied.length > 0 && unapplied[0]!.end <= append.end && unapplied[0]!.start <= table.end) {
+      const { end, records, start } = unapplied.shift()!;
+      while (table.end < end) table.apply(records[table.end - start]!, table.end);
       table.checkedSegment = Math.max(table.checkedSegment, segment);
     }
   }
 
-  /** Appends moves, all or none. */
-  appendCommits(moves: readonly Move[], { owner, payer }: Accounting): Promise<void> {
-    const append = this.begin(payer);
-    for (const move of moves) append.move(move, owner);
+  /** Appends commits atomically. */
+  appendCommits(commits: readonly OffsetCommit[], { owner, quotaOwner }: Accounting): Promise<void> {
+    const append = this.begin(quotaOwner);
+    for (const commit of commits) append.commit(commit, owner);
     return this.append(append);
   }
 
   /**
-   * Commits offsets, all or none. It leaves out those that change nothing: idle consumers repeat them every few seconds.
+   * Commits offsets atomically. Skips redundant commits, which idle consumers send every few seconds.
    *
-   * ⛔ Without an append, a majority must confirm that this node still coordinates. Its successor may have another offset.
+   * ⛔ If nothing is appended, a majority must confirm this node's ownership. A new coordinator may have newer offsets.
    */
-  commit(moves: readonly Move[], { owner, payer }: Accounting): Promise<void> {
-    const append = this.begin(payer);
-    for (const move of moves) {
-      if (this.#isRedundant(move, { append, owner })) this.#table.markUsed(move.cursor);
-      else append.move(move, owner);
+  commit(commits: readonly OffsetCommit[], { owner, quotaOwner }: Accounting): Promise<void> {
+    const append = this.begin(quotaOwner);
+    for (const commit of commits) {
+      if (this.#isRedundant(commit, { append, owner })) this.#table.markUsed(commit.groupId);
+      else append.commit(commit, owner);
     }
-    const isSkipped = moves.length > 0 && append.entries.count === 0;
+    const isSkipped = commits.length > 0 && append.entries.count === 0;
     return isSkipped ? this.#log.confirm() : this.append(append);
   }
 
-  /** A transaction adds offsets of the group at this log offset. ⛔ Call it in the turn of that append. */
+  /** Records that a transaction adds offsets for the group at `storedAt`. ⛔ Call it in the turn of that append. */
   addPendingOffsets(group: string, storedAt: number): void {
     if (this.#pendingAt.size < PENDING_GROUPS_MAX) this.#pendingAt.set(group, storedAt);
-    else this.#forgetPending(storedAt + 1);
+    else this.#resetPending(storedAt + 1);
   }
 
-  #forgetPending(before: number): void {
+  #resetPending(before: number): void {
     this.#pendingAt.clear();
     this.#pendingBefore = before;
   }
 
-  /** Whether the log would mean the same with and without the move, now and after any transaction's end. */
-  #isRedundant(move: Move, { append, owner }: { append: OffsetAppend; owner: string }): boolean {
-    const { cursor, note, offset, partition } = move, table = this.#table;
-    const known = table.placeOf(partition, cursor);
-    // A text client's move has no time, so it is always written.
-    if (known?.offset !== offset || known.note === null || note === null) return false;
-    if (known.note.metadata !== note.metadata || known.note.leaderEpoch !== note.leaderEpoch) {
+  /** Whether the commit has no effect, both now and after any open transaction completes. */
+  #isRedundant(commit: OffsetCommit, { append, owner }: { append: OffsetAppend; owner: string }): boolean {
+    const { groupId, commitMetadata, offset, partition } = commit, table = this.#table;
+    const known = table.offsetOf(partition, groupId);
+    // A commit without metadata has no timestamp, so it is always written.
+    if (known?.offset !== offset || known.commitMetadata === null || commitMetadata === null) return false;
+    if (known.commitMetadata.metadata !== commitMetadata.metadata || known.commitMetadata.leaderEpoch !== commitMetadata.leaderEpoch) {
       return false;
     }
-    const ageMs = note.committedMs - known.note.committedMs;
+    const ageMs = commitMetadata.committedMs - known.commitMetadata.committedMs;
     if (ageMs < 0 || ageMs >= COMMIT_RENEWAL_MS) return false;
-    if (owner !== "" && owner !== table.names.get(cursor)?.owner) return false;
-    // ⛔ The commit must replace a transaction's pending offset. For that it needs a later place in the log.
-    const pendingAt = this.#pendingAt.get(cursor) ?? this.#pendingBefore - 1;
+    if (owner !== "" && owner !== table.names.get(groupId)?.owner) return false;
+    // ⛔ The commit must supersede a pending transactional offset, which requires a later position in the log.
+    const pendingAt = this.#pendingAt.get(groupId) ?? this.#pendingBefore - 1;
     if (known.storedAt <= pendingAt) return false;
-    // ⛔ An entry that the table lacks may move the cursor elsewhere: one in flight, or one that it has yet to read.
-    const id = idOf(move), isMoved = ({ stored }: OffsetAppend) => stored.has(id);
-    return table.end >= (this.#unread[0] ?? append).start && !isMoved(append) &&
-      !this.#unread.some(isMoved);
+    // ⛔ A record that is in flight or not applied to the table yet may change the committed offset.
+    const id = idOf(commit), isUpdated = ({ stored }: OffsetAppend) => stored.has(id);
+    return table.end >= (this.#unapplied[0] ?? append).start && !isUpdated(append) &&
+      !this.#unapplied.some(isUpdated);
   }
 
-  /** Adds tombstones for any number of items, one append after the other. It waits for `SegmentOwner.serve()` itself. */
+  /** Writes tombstones for any number of items, in consecutive appends. It calls `SegmentOwner.serve()` itself. */
   async appendEach<T>(
     items: Iterator<T>,
     add: (append: OffsetAppend, item: T) => void,
@@ -183,77 +183,77 @@ export class OffsetWriter {
   }
 }
 
-/** Entries that are appended together, all or none. */
+/** Collects the records of one atomic append. */
 export class OffsetAppend {
   readonly entries: KeyedMessages = new KeyedMessages();
-  /** What each of them says. */
-  readonly said: OffsetRecord[] = [];
-  /** The offset of the first one. */
+  /** The decoded form of each record. */
+  readonly records: OffsetRecord[] = [];
+  /** The offset of the first record. */
   readonly start: number;
-  /** The user whose quota counts the next entries. */
-  payer: string;
+  /** The user whose quota is charged for subsequent records. */
+  quotaOwner: string;
   readonly #parts: AppendParts;
-  /** Who has paid for the previous entry. Each payer pays for the header of a batch. */
+  /** The quota owner of the previous record. Each quota owner is charged for one batch header. */
   #lastQuotaOwner: string | null = null;
   #stored: Map<string, number> | null = null;
-  /** So many entries are in `#stored`. */
+  /** Number of records that `#stored` covers. */
   #indexed = 0;
 
-  constructor(start: number, { parts, payer }: { parts: AppendParts; payer: string }) {
+  constructor(start: number, { parts, quotaOwner }: { parts: AppendParts; quotaOwner: string }) {
     this.start = start;
-    this.payer = payer;
+    this.quotaOwner = quotaOwner;
     this.#parts = parts;
   }
 
-  /** The offset that the next entry gets. */
+  /** The offset of the next record. */
   get end(): number {
-    return this.start + this.said.length;
+    return this.start + this.records.length;
   }
 
-  /** Where its cursors count as stored, by {@link idOf}. Plain commits never ask, so it is made when somebody does. */
+  /** The `storedAt` of each commit, keyed by {@link idOf}. It is built lazily, because plain commits don't need it. */
   get stored(): ReadonlyMap<string, number> {
     const stored = this.#stored ??= new Map();
-    for (; this.#indexed < this.said.length; this.#indexed++) {
-      const entry = this.said[this.#indexed]!;
-      if (entry.kind !== "move") continue;
+    for (; this.#indexed < this.records.length; this.#indexed++) {
+      const entry = this.records[this.#indexed]!;
+      if (entry.kind !== "offset") continue;
       const { offset, storedAt = this.start + this.#indexed } = entry;
-      stored.set(idOf(entry), offset === null ? NOWHERE : storedAt);
+      stored.set(idOf(entry), offset === null ? NOT_STORED : storedAt);
     }
     return stored;
   }
 
-  /** Adds a move. `owner`: whose share the cursor is part of. */
-  move({ cursor, note, offset, partition }: Move, owner: string = ""): void {
+  /** Adds a commit. `owner` is the user whose memory share the group is charged to. */
+  commit({ groupId, commitMetadata, offset, partition }: OffsetCommit, owner: string = ""): void {
     const entry = {
-      kind: "move",
+      kind: "offset",
       partition,
-      cursor,
+      groupId,
       owner,
       offset,
       storedAt: undefined,
-      note,
+      commitMetadata,
     } as const;
-    this.#add(entry, { key: encodeOffsetKey(entry), value: encodePosition(entry, owner) });
+    this.#add(entry, { key: encodeOffsetKey(entry), value: encodeOffsetValue(entry, owner) });
   }
 
-  /** Adds a transaction's offset, unless the cursor has a position that was stored later. */
-  commit(pending: OffsetRecordKey & { storedAt: number; value: Uint8Array | null }): void {
+  /** Adds a transactional offset, unless a later commit has superseded it. */
+  commitPending(pending: OffsetRecordKey & { storedAt: number; value: Uint8Array | null }): void {
     if (this.#storedAt(pending) > pending.storedAt) return;
     const key = encodeOffsetKey(pending), { value } = pending;
-    this.#add(decodeEntry({ key, value }), { key, value });
+    this.#add(decodeOffsetRecord({ key, value }), { key, value });
   }
 
-  /** Adds the tombstone of a position that was found in the table, unless the cursor has moved since. */
-  forget(found: StoredOffset): void {
-    if (this.#storedAt(found) === found.storedAt) this.move({ ...found, offset: null, note: null });
+  /** Adds a tombstone for an offset that was found in the table, unless it has been committed again since. */
+  delete(found: StoredOffset): void {
+    if (this.#storedAt(found) === found.storedAt) this.commit({ ...found, offset: null, commitMetadata: null });
   }
 
-  /** Adds the state of a transactional id; `null`: it is forgotten. */
+  /** Adds the state of a transactional id, or its tombstone if `state` is `null`. */
   saveId(name: string, state: Uint8Array | null): void {
     this.#add({ kind: "id", name, state }, { key: encodeIdKey(name), value: state });
   }
 
-  /** Adds a change of the id's open transaction; `null`: its tombstone. */
+  /** Adds a change to the id's open transaction, or its tombstone if `change` is `null`. */
   saveChange(name: string, { change, index }: { index: number; change: Uint8Array | null }): void {
     this.#add({ kind: "change", name, change }, {
       key: encodeChangeKey(name, index),
@@ -261,17 +261,17 @@ export class OffsetAppend {
     });
   }
 
-  /** ⛔ The only way to add an entry, so that none is stored without a charge. */
+  /** ⛔ All records are added here, so that each one is charged to a quota. */
   #add(entry: OffsetRecord, { key, value }: { key: Uint8Array; value: Uint8Array | null }): void {
     const { isNew, storageQuotas } = this.#parts;
     this.entries.addMessage(key, value);
-    this.said.push(entry);
-    if (!storageQuotas.isLimited(this.payer)) return;
+    this.records.push(entry);
+    if (!storageQuotas.isLimited(this.quotaOwner)) return;
     const keyCount = value !== null && isNew(entry) ? 2 : 1;
-    const headerBytes = this.payer === this.#lastQuotaOwner ? 0 : ENTRY_OVERHEAD_BYTES;
+    const headerBytes = this.quotaOwner === this.#lastQuotaOwner ? 0 : ENTRY_OVERHEAD_BYTES;
     const bytes = headerBytes + keyCount * (FRAMING_BYTES + key.length) + (value?.length ?? 0);
-    storageQuotas.charge(this.payer, "state", bytes);
-    this.#lastQuotaOwner = this.payer;
+    storageQuotas.charge(this.quotaOwner, "state", bytes);
+    this.#lastQuotaOwner = this.quotaOwner;
   }
 
   #storedAt(key: OffsetRecordKey): number {
@@ -280,7 +280,7 @@ export class OffsetAppend {
   }
 }
 
-/** No partition has a space in its name. */
-function idOf({ cursor, partition }: OffsetRecordKey): string {
-  return `${partition.topicEpoch} ${partition.name} ${cursor}`;
+/** Returns a map key. It is unambiguous because partition names contain no spaces. */
+function idOf({ groupId, partition }: OffsetRecordKey): string {
+  return `${partition.topicEpoch} ${partition.name} ${groupId}`;
 }

@@ -1,14 +1,14 @@
 /**
- * Rights, as Kafka's clients and tools describe them: "access control lists" (ACLs).
+ * CreateAcls, DescribeAcls and DeleteAcls, and the mapping between Kafka's ACLs and Walrus's.
  *
- * | Kafka | here |
+ * | Kafka | Walrus |
  * | --- | --- |
  * | a literal name, a prefix, or the literal name `*` | a name, a prefix, or the prefix "" |
- * | operation `All` | all operations |
+ * | operation `All` | one ACL for each operation |
  * | `User:alice` | the user alice |
- * | `IdempotentWrite` on the cluster | `write` on the cluster. It allows nothing more: who may write may be idempotent |
- * | `User:*`, `User:ANONYMOUS` | everybody, also without a login (`ANONYMOUS`) |
- * | `Deny`, and hosts other than `*` | refused: rights only allow, and hold everywhere |
+ * | `IdempotentWrite` on the cluster | `write` on the cluster, with no effect: any producer may be idempotent |
+ * | `User:*`, `User:ANONYMOUS` | all clients, including unauthenticated ones (`ANONYMOUS`) |
+ * | `Deny`, and hosts other than `*` | rejected: ACLs only allow, and apply to all hosts |
  *
  * @module
  */
@@ -33,7 +33,7 @@ import {
 } from "./api.ts";
 import { isInternalTopic } from "./names.ts";
 
-/** Kafka's numbers. A filter with `any` leaves that field open. */
+/** Kafka's enum values. In a filter, `ANY` matches every value of the field. */
 const ANY = 1;
 const RESOURCE = { topic: 2, group: 3, cluster: 4, transaction: 5 } as const;
 const PATTERN = { any: ANY, match: 2, literal: 3, prefixed: 4 } as const;
@@ -53,13 +53,13 @@ const CONFIG_OPERATIONS: readonly number[] = [DESCRIBE_CONFIGS, ALTER_CONFIGS];
 const IDEMPOTENT_WRITE = 12;
 const PERMISSION = { any: ANY, deny: 2, allow: 3 } as const;
 
-/** Kafka's name for the cluster, as a resource. */
+/** Kafka's resource name for the cluster. */
 const CLUSTER = "kafka-cluster";
-/** As a resource's name: all of them. As a host: every one. */
+/** Matches all resource names, or all hosts. */
 const WILDCARD = "*";
 const USER_PREFIX = "User:";
 
-/** Kafka's names for everybody, and for who hasn't logged in. Here the second is the first. */
+/** Kafka's wildcard and anonymous principals. Walrus treats them as the same principal. */
 const EVERYBODY: readonly string[] = [WILDCARD, "ANONYMOUS"];
 
 const ENTRY = {
@@ -89,13 +89,13 @@ const FOUND = {
   patternType: { type: "int8", default: PATTERN.literal },
 } as const;
 
-/** One ACL, and the rights that it stands for. */
+/** One Kafka ACL, with the Walrus ACLs that it represents. */
 interface Acl extends Encodable<typeof ENTRY>, Required<Encodable<typeof FOUND>> {
   readonly user: string;
   readonly rights: readonly AclBinding[];
 }
 
-/** Grants rights. All versions have the same fields. */
+/** Creates ACLs. All versions have the same fields. */
 export const createAcls = api({
   key: 30,
   versions: [1, 3],
@@ -104,7 +104,7 @@ export const createAcls = api({
   response: { throttleTimeMs: { type: "int32", default: 0 }, results: [RESULT] },
 }, async ({ creations }, { broker: { users } }) => {
   const results = [];
-  // One after the other: each change of a user replaces all of its rights in metadata.
+  // Apply them sequentially, because each change replaces all of the user's ACLs in metadata.
   for (const creation of creations) {
     const grant = () => {
       const add = grantedAclsOf(creation);
@@ -115,7 +115,7 @@ export const createAcls = api({
   return { results };
 });
 
-/** Lists rights. All versions have the same fields. */
+/** Lists ACLs. All versions have the same fields. */
 export const describeAcls = api({
   key: 29,
   versions: [1, 3],
@@ -136,7 +136,7 @@ export const describeAcls = api({
     return { resources: Array.from(byResource.values(), (acls) => ({ ...acls[0]!, acls })) };
   }));
 
-/** Revokes rights. All versions have the same fields. */
+/** Deletes ACLs. All versions have the same fields. */
 export const deleteAcls = api({
   key: 31,
   versions: [1, 3],
@@ -161,26 +161,26 @@ export const deleteAcls = api({
   return { filterResults };
 });
 
-/** The rights that an ACL grants. */
+/** Converts a Kafka ACL to Walrus ACLs. */
 function grantedAclsOf(creation: Decoded<typeof CREATION>): readonly AclBinding[] {
   const { host, operation: code, resourceType } = creation;
   if (creation.permissionType !== PERMISSION.allow) {
-    throw refusal("there are no rules that deny: grant only what a user may do");
+    throw refusal("Deny ACLs are not supported: use Allow ACLs only");
   }
   if (host !== WILDCARD) {
-    throw refusal(`rights hold for every host: leave out "${host}", and use a firewall`);
+    throw refusal(`host-specific ACLs are not supported: omit "${host}" and use a firewall`);
   }
   const resource = keyOf(RESOURCE, resourceType);
   if (resource === null) {
-    throw refusal("rights are for topics, groups, transactional ids and the cluster");
+    throw refusal("unsupported resource type: use Topic, Group, TransactionalId or Cluster");
   }
   if (CONFIG_OPERATIONS.includes(code)) {
-    throw refusal("settings have no rights of their own: Describe shows them, Alter changes them");
+    throw refusal("DescribeConfigs and AlterConfigs ACLs are not supported: use Describe or Alter");
   }
   const isIdempotentWrite = resource === "cluster" && code === IDEMPOTENT_WRITE;
   const operation = isIdempotentWrite ? "write" : keyOf(OPERATION, code);
   if (operation === null && code !== ALL_OPERATIONS) {
-    throw refusal("the operations are Read, Write, Create, Delete, Alter, Describe and All");
+    throw refusal("unsupported operation: use Read, Write, Create, Delete, Alter, Describe or All");
   }
   const pattern = patternFor(resource, creation);
   return (operation === null ? OPERATIONS : [operation])
@@ -192,23 +192,23 @@ function patternFor(
   { resourceName: name, resourcePatternType: type }: Decoded<typeof CREATION>,
 ): Pick<AclBinding, "isPrefix" | "name"> {
   if (resource === "cluster") {
-    if (name !== CLUSTER) throw refusal(`the cluster is called ${CLUSTER}`);
+    if (name !== CLUSTER) throw refusal(`the cluster's resource name must be ${CLUSTER}`);
     return { name: "", isPrefix: false };
   }
   if (type === PATTERN.prefixed) return { name, isPrefix: true };
-  if (type !== PATTERN.literal) throw refusal("a name is a literal or a prefix");
+  if (type !== PATTERN.literal) throw refusal("the pattern type must be literal or prefixed");
   return name === WILDCARD ? { name: "", isPrefix: true } : { name, isPrefix: false };
 }
 
 function userOf(principal: string): string {
   if (!principal.startsWith(USER_PREFIX)) {
-    throw refusal(`a principal is ${USER_PREFIX} and a name, not "${principal}"`);
+    throw refusal(`invalid principal "${principal}": expected ${USER_PREFIX}<name>`);
   }
   const name = principal.slice(USER_PREFIX.length);
   return EVERYBODY.includes(name) ? ANONYMOUS : name;
 }
 
-/** The ACLs of the cluster that the filter finds. Who has all operations on something has one ACL for them. */
+/** Returns the ACLs that match the filter. A full set of operations on a resource becomes one `All` ACL. */
 async function aclsOf(broker: Broker, filter: Decoded<typeof FILTER>): Promise<Acl[]> {
   const users = await broker.users.list();
   const all = users.flatMap(({ name: user, rights }) => {
@@ -273,7 +273,7 @@ function refusal(message: string): KafkaError {
   return new KafkaError("INVALID_REQUEST", message);
 }
 
-/** The operations that Kafka has for each resource, with the right that they take here. */
+/** Kafka's operations for each resource type, with the Walrus operation that each requires. */
 const NEEDED: Readonly<Record<"cluster" | "group" | "topic", readonly [number, Operation][]>> = {
   topic: OPERATIONS.map((operation) => [OPERATION[operation], operation]),
   group: [[OPERATION.read, "read"], [OPERATION.delete, "delete"], [OPERATION.describe, "describe"]],
@@ -286,7 +286,7 @@ const NEEDED: Readonly<Record<"cluster" | "group" | "topic", readonly [number, O
   ],
 };
 
-/** The field `authorizedOperations`: a bit for each operation that the client may do, if it has asked for that. */
+/** Computes `authorizedOperations`, a bit set of the client's allowed operations, if the request asks for it. */
 export function authorizedOperations(
   { may }: Call,
   { isAsked, name = "", resource }: {

@@ -1,5 +1,5 @@
 /**
- * AddOffsetsToTxn: a producer of the old protocol says that its transaction will commit offsets of a group.
+ * AddOffsetsToTxn: adds a group's offsets to a transaction. Used by producers before KIP-890.
  *
  * @module
  */
@@ -22,7 +22,7 @@ export const addOffsetsToTxn = api({
 }, async ({ groupId, producerEpoch: epoch, producerId, transactionalId }, { broker, version }) => {
   let error: unknown = null;
   try {
-    // Groups have the same coordinator, so it needn't remember which one it is. But the transaction begins.
+    // The group needn't be recorded, because all groups share this coordinator. The call still starts the transaction.
     const producer = { transactionalId, producerId, epoch };
     await broker.transactions.addOffsets(producer, { groupId, member: null, offsets: [] });
   } catch (reason) {

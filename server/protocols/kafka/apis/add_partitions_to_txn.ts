@@ -1,5 +1,5 @@
 /**
- * AddPartitionsToTxn: a producer of the old protocol says which partitions its transaction will write to.
+ * AddPartitionsToTxn: adds partitions to a transaction. Used by producers before KIP-890.
  *
  * @module
  */
@@ -7,7 +7,7 @@
 import { api, ERROR_CODES, transactionCodeOf } from "./api.ts";
 import { offsetName } from "./offset_commit.ts";
 
-/** Version 2: PRODUCER_FENCED. From 4 on it is for Kafka's brokers, and some clients would use it if it were served. */
+/** Version 2: PRODUCER_FENCED. Versions 4 and later are for brokers, but some clients would use them if advertised. */
 export const addPartitionsToTxn = api({
   key: 24,
   versions: [0, 3],

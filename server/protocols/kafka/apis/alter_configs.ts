@@ -17,10 +17,10 @@ import type { Decoded } from "../codec/mod.ts";
 import { api, askAll, type Call, KafkaError, outcomeOf, RESULT } from "./api.ts";
 import { nodeOf, RESOURCE, unknownResource } from "./describe_configs.ts";
 
-/** Kafka's numbers for changes of a setting. The last two are for lists: they add or take out words. */
+/** Kafka's config operations. `append` and `subtract` add and remove elements of a list. */
 const OPERATION = { set: 0, delete: 1, append: 2, subtract: 3 } as const;
 
-/** What reassignment tools set to throttle a move. They may delete these settings, as `--verify` does. */
+/** Replication throttle settings. They cannot be set, but tools may delete them, as `--verify` does. */
 const THROTTLE = /^((leader|follower)\.replication\.throttled\.|replica\.alter\.log\.dirs\.io\.)/;
 
 const CONFIG_CHANGE = {
@@ -39,7 +39,7 @@ const RESPONSE = {
   }],
 } as const;
 
-/** Replaces all settings: those that aren't given get their defaults. All versions have the same fields. */
+/** Replaces all settings, resetting omitted ones to their defaults. All versions have the same fields. */
 export const alterConfigs = api({
   key: 33,
   versions: [0, 2],
@@ -72,7 +72,7 @@ export const alterConfigs = api({
   return { responses: await changeAll(all, validateOnly, call) };
 });
 
-/** Changes single settings. All versions have the same fields. */
+/** Changes individual settings. All versions have the same fields. */
 export const incrementalAlterConfigs = api({
   key: 44,
   versions: [0, 1],
@@ -120,7 +120,7 @@ function changeAll(
   });
 }
 
-/** The value after a change. `null`: the default. */
+/** Returns the value after a change, or `null` for the default. */
 function changedValue(
   { configOperation, name, value }: ConfigChange,
   settings: readonly DescribedSetting[],
@@ -129,13 +129,13 @@ function changedValue(
   if (THROTTLE.test(name)) {
     throw new KafkaError(
       "INVALID_CONFIG",
-      `${name} is not supported: the cluster throttles its own copies. Reassign without a throttle`,
+      `${name} is not supported: replication is throttled automatically, so reassign without a throttle`,
     );
   }
   if (configOperation === OPERATION.set) return value;
   const present = settings.find(({ setting }) => setting.name === name);
   if (present?.setting.type.name !== "list") {
-    throw new KafkaError("INVALID_CONFIG", "only lists can be appended to and subtracted from");
+    throw new KafkaError("INVALID_CONFIG", "APPEND and SUBTRACT apply only to list settings");
   }
   const words = value.split(",");
   const others = present.synonyms[0]!.value.split(",").filter((word) => !words.includes(word));

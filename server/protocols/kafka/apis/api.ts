@@ -1,7 +1,7 @@
 /**
- * What the file of an API uses. Such a file has the API's number and versions, with what changed in each, the fields of its
- * messages (`codec/schema.ts`), and the handler: it translates a request to calls of the broker, and the results to a
- * response.
+ * Types and helpers for defining a Kafka API. Each API's file declares its key, its versions and their differences, its
+ * request and response fields (`codec/schema.ts`), and a handler. The handler translates a request to broker calls, and
+ * their results to a response.
  *
  * @module
  */
@@ -29,78 +29,78 @@ export {
   transactionCodeOf,
 } from "./error_table.ts";
 
-/** What all sessions share. */
+/** Dependencies that all Kafka sessions share. */
 export interface KafkaParts {
   readonly crc32c: Crc32c;
   readonly maxFrameBytes: number;
-  /** This node, with the address that clients of each listener are told. */
+  /** This node, with the advertised address of each listener. */
   readonly self: { readonly nodeId: number; readonly addresses: readonly Address[] };
 }
 
-/** An API with its first and last version. */
+/** A supported API with its version range. */
 export interface ServedApi {
   readonly apiKey: number;
   readonly minVersion: number;
   readonly maxVersion: number;
 }
 
-/** One request that is being handled. */
+/** The context of one request, which the session passes to the handler. */
 export interface Call {
   readonly parts: KafkaParts;
   readonly broker: Broker;
   readonly login: SaslLogin;
-  /** What is served, for clients that ask. */
+  /** The supported APIs, for ApiVersions. */
   readonly served: readonly ServedApi[];
-  /** Whether the broker refuses everything until the client has logged in. */
+  /** Whether the client must authenticate before the broker serves it. */
   readonly mustLogIn: boolean;
-  /** What the client may do. */
+  /** Checks the client's ACLs. */
   readonly may: Access["may"];
-  /** The way that all batches of this connection take. */
+  /** Returns the connection's append path, which keeps its batches in order. */
   appends(): OrderedAppends;
   shareSessions(): ShareSessions;
   readonly version: number;
-  /** The listener that the client has come to: it is told that listener's addresses. */
+  /** The listener that accepted the connection. It selects the advertised addresses. */
   readonly listener: number;
-  /** Who asks: the client's name for itself, where it is, and whether it has said that its library is Sarama. */
+  /** The client id, the client's host, and whether the client identified itself as Sarama. */
   readonly client: { readonly id: string; readonly host: string; readonly isSarama: boolean };
   readonly clock: Clock;
   readonly budgets: SessionBudgets;
-  /** Reads of this connection that may bring long batches. */
+  /** Reserves memory for this connection's reads of large batches. */
   readonly long: LongMessages;
-  /** How long the user's quota delays the next request after a response with so many bytes, milliseconds. */
+  /** Returns the throttle time of the next request after a response of `responseBytes`, in milliseconds. */
   delayMs(responseBytes: number): number;
-  /** Whether a response in many parts is sent as fast as one in a single part. */
+  /** Whether the connection supports vectored writes, so that a response in many slices costs no extra copy. */
   takesParts(): boolean;
-  /** The client says which library it uses. */
+  /** Records the client's software name. */
   setLibrary(name: string): void;
-  /** Waits for new entries, at most so long. The session ends the wait when the client or the node has to go. */
+  /** Waits for new data or the timeout. The session cancels the wait on disconnect or shutdown. */
   wait(growth: DataWait): Promise<void>;
-  /** Lets the connection's next request wait until this resolves. Call it before the handler awaits anything. */
+  /** Blocks the connection's next request until `until` resolves. Must be called before the handler's first `await`. */
   holdBack(until: Promise<void>): void;
-  /** For a request that may wait for other clients: its memory, which somebody else must count then. */
+  /** Hands over the memory accounting of a request that may wait for other clients. */
   held(): HeldRequest;
-  /** Whether the node stops: then nothing waits. */
+  /** Whether the node is shutting down. If so, requests don't wait. */
   isFinishing(): boolean;
   /** Calls `release` when the response is sent or dropped. */
   onSent(release: () => void): void;
 }
 
-/** What a handler gets. */
+/** The decoded request of an API. */
 export type RequestTo<S extends ApiSchema> = Decoded<S["request"]>;
 
-/** What it answers. */
+/** The response of an API, before encoding. */
 export type ResponseOf<S extends ApiSchema> = Encodable<S["response"]>;
 
 /**
- * Handles one kind of request. What it throws ends the connection: errors of the broker belong into the response.
- * `null`: there is no response.
+ * Handles the requests of one API. Returns `null` to send no response. An exception closes the connection, so broker
+ * errors must be returned as error codes.
  */
 export type Handler<S extends ApiSchema> = (
   request: RequestTo<S>,
   call: Call,
 ) => ResponseOf<S> | null | Promise<ResponseOf<S> | null>;
 
-/** Makes an API that is served. */
+/** Defines an API. */
 export function api<const S extends ApiSchema>(
   schema: S,
   handle: Handler<S>,
@@ -108,7 +108,7 @@ export function api<const S extends ApiSchema>(
   return { ...schema, handle };
 }
 
-/** Refuses a leader epoch that the partition doesn't have. -1: the client knows none. */
+/** Rejects a leader epoch that doesn't match the partition's. -1 skips the check. */
 export function checkEpoch(
   { broker }: Call,
   partition: string,
@@ -117,12 +117,12 @@ export function checkEpoch(
   return leaderEpoch < 0 ? undefined : broker.checkLeaderEpoch(partition, leaderEpoch);
 }
 
-/** So many are asked for at the same time: one that is slow to answer mustn't keep the others waiting. */
+/** Default concurrency within a request, so that one slow item doesn't block the others. */
 const AT_ONCE = 64;
 
 /**
- * Like {@link askAll}, for one item of each name. ⛔ Use it where an answer may be much longer than the question: a request of some hundred
- * kilobytes can name a topic with thousands of partitions 100,000 times.
+ * Like {@link askAll}, but deduplicates the items by name. ⛔ Use it if a result can be much larger than its item: a
+ * request of a few hundred kilobytes can list a topic with thousands of partitions 100,000 times.
  */
 export async function askDistinct<T, R>(
   items: readonly T[],
@@ -140,10 +140,10 @@ export async function askDistinct<T, R>(
 }
 
 /**
- * Calls `ask` for each item, in order, and returns the results in the order of the items. Rejects if one does. There may be
- * 100,000 of them, and nobody else must wait for that: a node that is busy for seconds is taken for dead.
+ * Maps the items concurrently, starting them in order, and returns the results in that order. Rejects if any call does.
+ * It yields to the event loop, because 100,000 items could block the node for seconds and trigger a failover.
  *
- * @param atOnce How many are asked for at the same time.
+ * @param atOnce Maximum number of concurrent calls.
  */
 export async function askAll<T, R>(
   items: readonly T[],
@@ -158,7 +158,7 @@ export async function askAll<T, R>(
     while (next < items.length) {
       const index = next++;
       results[index] = await ask(items[index]!);
-      // All wait for the same turn: the request has only one place in the queue.
+      // All workers share one wait, so that the request takes only one slot in the scheduler's queue.
       if (pause === null && turns.isTimeUp) {
         pause = turns.nextAfter(items.length).finally(() => pause = null);
       }
@@ -169,7 +169,7 @@ export async function askAll<T, R>(
   return results;
 }
 
-/** Asks for the partitions of all topics. Returns the topics with the results in the partitions' place. */
+/** Maps the partitions of all topics. Returns the topics with each partition replaced by its result. */
 export async function askPartitions<T extends { readonly partitions: readonly unknown[] }, R>(
   topics: readonly T[],
   { budgets }: { readonly budgets: SessionBudgets },

@@ -1,5 +1,5 @@
 /**
- * ApiVersions: says which APIs there are in which versions. Clients ask it first.
+ * ApiVersions: lists the supported APIs and their versions. It is a client's first request.
  *
  * @module
  */
@@ -7,13 +7,13 @@
 import { api, ERROR_CODES, optional } from "./api.ts";
 
 const FEATURES = [
-  // Clients that know the new protocol (KIP-890) use it.
+  // Enables the KIP-890 transaction protocol in clients that support it.
   { name: "transaction.version", level: 2 },
-  // Share groups with dead letters (KIP-1191).
+  // Share groups with dead-letter queues (KIP-1191).
   { name: "share.version", level: 2 },
 ];
 
-/** Version 1: throttle time. 3: the client's library, and features. */
+/** Version 1: throttle time. 3: client software name, and features. */
 export const apiVersions = api({
   key: 18,
   versions: [0, 4],
@@ -43,7 +43,7 @@ export const apiVersions = api({
   return {
     errorCode: ERROR_CODES.NONE,
     apiKeys: served,
-    // Clients that ask in version 3 fail if a range begins at 0.
+    // Version 3 clients fail if a range starts at 0.
     supportedFeatures: FEATURES.map(({ level, name }) => ({
       name,
       minVersion: 1,

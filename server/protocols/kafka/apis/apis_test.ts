@@ -179,7 +179,7 @@ Deno.test("What a request names many times is described once", async () => {
   const offsets = await client.ask("OffsetFetch", 9, {
     groups: many((i) => ({ groupId: "g", memberId: `${i}`, memberEpoch: -1, topics: null })),
   });
-  broker.groups.positionsOf = () => Promise.resolve(new Map());
+  broker.groups.fetchOffsets = () => Promise.resolve(new Map());
   const positions = await client.ask("OffsetFetch", 7, {
     groupId: "g",
     topics: many(() => ({ name: "t", partitionIndexes: [0, 1, 0] })),
@@ -335,7 +335,7 @@ Deno.test("OffsetCommit doesn't try the other partitions after some could not be
 Deno.test("OffsetFetch has clients ask again while offsets can't be read", async () => {
   const broker = new MemoryBroker();
   const client = new TestClient(broker);
-  broker.groups.positionsOf = () => Promise.reject(new UnavailableError("no leader"));
+  broker.groups.fetchOffsets = () => Promise.reject(new UnavailableError("no leader"));
   const topics = [{ name: "t", partitionIndexes: [0] }];
   const one = await client.ask("OffsetFetch", 7, { groupId: "g", topics });
   const { groups: [many] } = await client.ask("OffsetFetch", 9, {
@@ -350,8 +350,8 @@ Deno.test("OffsetFetch answers for a topic with very many partitions without hol
   const broker = new MemoryBroker();
   const client = new TestClient(broker);
   const names = Array.from({ length: 30_000 }, (_, index) => `t/${index + 1}`);
-  const position = { offset: 7, note: null };
-  broker.groups.positionsOf = () => Promise.resolve(new Map(names.map((name) => [name, position])));
+  const position = { offset: 7, commitMetadata: null };
+  broker.groups.fetchOffsets = () => Promise.resolve(new Map(names.map((name) => [name, position])));
   // Copying the list for each partition would take half a minute.
   const { topics: [topic] } = await client.ask("OffsetFetch", 7, { groupId: "g", topics: null });
   assert.equal(topic!.partitions.length, names.length);

@@ -1,5 +1,5 @@
 /**
- * DescribeClientQuotas and AlterClientQuotas: how many bytes per second each user may write and read at a node.
+ * DescribeClientQuotas and AlterClientQuotas: each user's produce and fetch byte rates, per node.
  *
  * @module
  */
@@ -11,19 +11,19 @@ import { api, KafkaError, outcomeOf, RESULT } from "./api.ts";
 /** Fields of an error response that differ from their defaults. */
 const ON_ERROR = { entries: null };
 
-/** Kafka's names for what has limits here. */
+/** The supported Kafka quota keys. */
 const KEYS: Readonly<Record<string, "inBytesPerSecond" | "outBytesPerSecond">> = {
   producer_byte_rate: "inBytesPerSecond",
   consumer_byte_rate: "outBytesPerSecond",
 };
-/** The only kind of client that can have limits. */
+/** The only supported entity type. */
 const USER = "user";
-/** Kafka's numbers for what a filter finds. */
+/** Kafka's match types. */
 const MATCH = { name: 0, default: 1, any: 2 } as const;
 
 const ENTITY = [{ entityType: "string", entityName: { type: "string", nullable: 0 } }] as const;
 
-/** Lists the limits of users. All versions have the same fields. */
+/** Lists user quotas. All versions have the same fields. */
 export const describeClientQuotas = api({
   key: 48,
   versions: [0, 1],
@@ -47,7 +47,7 @@ export const describeClientQuotas = api({
 }, async ({ components, strict }, { broker }) => ({
   ...ON_ERROR,
   ...await outcomeOf(async () => {
-    // A strict filter without components, or one for other clients, finds nobody.
+    // A strict filter without components, or a filter for another entity type, matches nothing.
     const isForUsers = components.every(({ entityType }) => entityType === USER) &&
       (components.length > 0 || !strict);
     const users = isForUsers ? await broker.users.list() : [];
@@ -69,7 +69,7 @@ export const describeClientQuotas = api({
   }),
 }));
 
-/** Changes the limits of users. All versions have the same fields. */
+/** Changes user quotas. All versions have the same fields. */
 export const alterClientQuotas = api({
   key: 49,
   versions: [0, 1],
@@ -87,14 +87,14 @@ export const alterClientQuotas = api({
   },
 }, async ({ entries, validateOnly }, { broker }) => {
   const list = async () => new Map((await broker.users.list()).map((user) => [user.name, user]));
-  // Once for all: a request may name thousands of users, and the cluster may have as many.
+  // List the users once, because both the request and the cluster may have thousands.
   let users: ReturnType<typeof list> | null = null;
   const results = await Promise.all(entries.map(async ({ entity, ops }) => ({
     entity,
     ...await outcomeOf(async () => {
       const name = userOf(entity);
       const user = (await (users ??= list())).get(name);
-      if (user === undefined) throw refusal(`there is no user ${name}`);
+      if (user === undefined) throw refusal(`user ${name} not found`);
       const quota: Quota = { ...user.quota, ...Object.fromEntries(ops.map(changeOf)) };
       if (!validateOnly) await broker.users.put(name, { quota });
     }),
@@ -107,15 +107,17 @@ function userOf(entity: Decoded<{ entity: typeof ENTITY }>["entity"]): string {
   if (entity.length === 1 && only!.entityType === USER && only!.entityName !== null) {
     return only!.entityName;
   }
-  throw refusal("only users can have limits, each its own: not client ids, addresses or a default");
+  throw refusal("quotas are supported only for named users, not for client ids, IPs or defaults");
 }
 
 function changeOf(
   { key, remove, value }: { key: string; remove: boolean; value: number },
 ): [string, number | null] {
   const field = KEYS[key];
-  if (field === undefined) throw refusal(`the limits are ${Object.keys(KEYS).join(" and ")}`);
-  // Kafka's largest number means that there is no limit.
+  if (field === undefined) {
+    throw refusal(`unsupported quota ${key}: use ${Object.keys(KEYS).join(" or ")}`);
+  }
+  // Kafka uses Long.MAX_VALUE for an unlimited quota.
   const isNone = remove || value >= Number.MAX_SAFE_INTEGER;
   return [field, isNone ? null : Math.round(value)];
 }

@@ -1,5 +1,5 @@
 /**
- * ConsumerGroupDescribe (KIP-848): groups whose partitions the coordinator assigns. For others, tools then ask
+ * ConsumerGroupDescribe (KIP-848): describes groups with server-side assignment. For classic groups, tools fall back to
  * DescribeGroups.
  *
  * @module
@@ -11,15 +11,15 @@ import type { Encodable } from "../codec/mod.ts";
 import { api, KafkaError, OPERATIONS_UNKNOWN } from "./api.ts";
 import { describeEachGroup, GROUP_STATES } from "./describe_groups.ts";
 
-/** `memberType`: the member uses this protocol. */
+/** The `memberType` of a member that uses the consumer protocol. */
 const CONSUMER_MEMBER = 1;
 
-/** The partitions of a member. */
+/** A member's assigned partitions. */
 export const ASSIGNMENT = {
   topicPartitions: [{ topicId: "uuid", topicName: "string", partitions: ["int32"] }],
 } as const;
 
-/** Version 1: the members' types. */
+/** Version 1: member types. */
 export const consumerGroupDescribe = api({
   key: 69,
   versions: [0, 1],
@@ -55,7 +55,7 @@ export const consumerGroupDescribe = api({
   describeEachGroup(request, call, async (groupId) => {
     const group = await call.broker.describeGroup(groupId);
     if (group?.kind !== "consumer") {
-      throw new KafkaError("GROUP_ID_NOT_FOUND", `${groupId} is no group of this protocol`);
+      throw new KafkaError("GROUP_ID_NOT_FOUND", `group ${groupId} is not a consumer group`);
     }
     return {
       groupState: GROUP_STATES[group.state],

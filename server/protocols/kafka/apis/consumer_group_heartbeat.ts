@@ -1,6 +1,6 @@
 /**
- * ConsumerGroupHeartbeat (KIP-848): a member joins, leaves, or says that it is there. The coordinator assigns the
- * partitions: the answer says what the member may consume.
+ * ConsumerGroupHeartbeat (KIP-848): joins or leaves a group, or renews a member's session. The coordinator assigns the
+ * partitions, and the response carries the member's assignment.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import { api, outcomeOf } from "./api.ts";
 
 const TOPIC_PARTITIONS = [{ topicId: "uuid", partitions: ["int32"] }] as const;
 
-/** Version 1: topics by a pattern. */
+/** Version 1: regex subscriptions. */
 export const consumerGroupHeartbeat = api({
   key: 68,
   versions: [0, 1],

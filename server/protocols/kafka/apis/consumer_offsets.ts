@@ -1,15 +1,15 @@
 /**
- * The messages of `__consumer_offsets`, which monitors of lag read (spec/DECISIONS.md, 36). They are made from the entries of
- * the topic of cursors when a client fetches them, and have the same offsets.
+ * Emulates `__consumer_offsets` for lag monitors (docs/internals/groups.md). Each fetch translates the internal offsets
+ * topic into Kafka's format and preserves the offsets.
  *
- * Keys and values begin with their version, and have the fields of Kafka's `OffsetCommitKey`, `OffsetCommitValue`,
- * `GroupMetadataKey` and `GroupMetadataValue`. The tables below are their layout.
+ * Keys and values start with their version, followed by the fields of Kafka's `OffsetCommitKey`, `OffsetCommitValue`,
+ * `GroupMetadataKey` and `GroupMetadataValue`. The schemas below define the layout.
  *
  * @module
  */
 
 import { concatBytes } from "../../../../world/mod.ts";
-import { decodeEntry, GROUP_ITSELF, type Move } from "../../../features/groups/offsets/mod.ts";
+import { decodeOffsetRecord, GROUP_STATE, type OffsetCommit } from "../../../features/groups/offsets/mod.ts";
 import type { SavedClassic, SavedConsumers } from "../../../features/groups/mod.ts";
 import {
   BatchWriter,
@@ -28,10 +28,10 @@ import {
 } from "../codec/mod.ts";
 import type { Call } from "./api.ts";
 
-/** Limits of one read. Clients wait while it is translated, and the offsets in a batch differ by less than 2^31. */
+/** Limits of one read. Translation blocks other clients, and offset deltas in a batch must be below 2^31. */
 export const OFFSETS_READ_MAX = { bytes: 32 * 1024, count: 2 ** 30 } as const;
 
-/** Returns the encoder of one version of a key or value. */
+/** Returns the encoder for one version of a key or value. */
 function encoderOf<const F extends Fields>(version: number, fields: F) {
   const layout = layoutOf(fields);
   return (writer: WireWriter, value: Encodable<F>): Uint8Array => {
@@ -68,7 +68,7 @@ const GROUP_VALUE = encoderOf(3, {
   }],
 });
 
-/** Translates the entries from an offset on. Those about transactional ids are gaps, as are those that the client may not see. */
+/** Translates the messages from `offset` on. Transaction state and unauthorized groups or topics become gaps. */
 export function offsetsRecordsOf(
   stored: StoredRecords,
   { call, leaderEpoch, offset }: { call: Call; leaderEpoch: number; offset: number },
@@ -77,12 +77,12 @@ export function offsetsRecordsOf(
   const batch = new BatchWriter();
   const writer = new WireWriter();
   for (const message of messages) {
-    const entry = decodeEntry(message);
-    const isShown = entry.kind === "move" && call.broker.showsCursor(entry);
+    const entry = decodeOffsetRecord(message);
+    const isShown = entry.kind === "offset" && call.broker.showsCursor(entry);
     const fields = isShown ? fieldsOf(entry, { writer, timestampMs: message.timestampMs }) : null;
     if (fields !== null) batch.addFields(message, fields);
-    // ⛔ No client gets over a gap at the end, and monitors wait until they have read the last offset. So this is the tombstone
-    // of a position that nobody has.
+    // ⛔ Fill a trailing gap with a tombstone for an unused key. Clients cannot advance past such a gap, and monitors
+    // wait until they have read the last offset.
     else if (message === messages.at(-1)) {
       batch.addFields(message, [OFFSET_KEY(writer, { group: "", topic: "", partition: -1 }), null]);
     }
@@ -93,20 +93,20 @@ export function offsetsRecordsOf(
   return { records, aborted: [], isHidden: false };
 }
 
-/** The key and the value. `null`: it is the state of a group of KIP-848, which has no such form. */
+/** Returns the key and value, or `null` for the state of a KIP-848 group, which this format cannot represent. */
 function fieldsOf(
-  { cursor: group, note, offset, partition: { name } }: Move,
+  { groupId: group, commitMetadata, offset, partition: { name } }: OffsetCommit,
   { timestampMs, writer }: { timestampMs: number; writer: WireWriter },
 ): [Uint8Array, Uint8Array | null] | null {
-  if (name !== GROUP_ITSELF.name) {
+  if (name !== GROUP_STATE.name) {
     const { index: partition, topic } = parsePartitionName(name);
-    const said = note ?? { leaderEpoch: -1, metadata: "", committedMs: timestampMs };
+    const said = commitMetadata ?? { leaderEpoch: -1, metadata: "", committedMs: timestampMs };
     const key = OFFSET_KEY(writer, { group, topic, partition });
     return [key, offset === null ? null : OFFSET_VALUE(writer, { offset, ...said })];
   }
   const key = GROUP_KEY(writer, { group });
-  if (note === null) return [key, null];
-  const state: SavedClassic | SavedConsumers = JSON.parse(note.metadata);
+  if (commitMetadata === null) return [key, null];
+  const state: SavedClassic | SavedConsumers = JSON.parse(commitMetadata.metadata);
   if (state.kind !== "classic") return null;
   return [
     key,
@@ -114,7 +114,7 @@ function fieldsOf(
       ...state,
       protocol: state.protocol || null,
       leader: state.leader || null,
-      savedMs: note.committedMs,
+      savedMs: commitMetadata.committedMs,
       members: state.members.map((member) => ({
         ...member,
         metadata: Uint8Array.fromBase64(member.metadata),

@@ -1,5 +1,5 @@
 /**
- * CreatePartitions: gives topics more partitions.
+ * CreatePartitions: increases the partition count of topics.
  *
  * @module
  */
@@ -46,11 +46,11 @@ async function mustFit(
   { call, count, name }: { name: string; count: number; call: Call },
 ): Promise<void> {
   const topic = await call.broker.describeTopic(name);
-  // The broker says what is wrong then.
+  // The broker reports these errors.
   if (topic === null || count <= topic.partitions.length) return;
   const added = count - topic.partitions.length;
   if (assigned.length !== added) {
-    throw invalidAssignmentError(`it has ${assigned.length} partitions, and ${added} are added`);
+    throw invalidAssignmentError(`it lists ${assigned.length} partitions, but ${added} are added`);
   }
   mustBeAssignable(assigned, { replicas: topic.replicationFactor, call });
 }

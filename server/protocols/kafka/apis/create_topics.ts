@@ -1,5 +1,5 @@
 /**
- * CreateTopics: creates topics, or only says whether it could.
+ * CreateTopics: creates topics, or only validates the request.
  *
  * @module
  */
@@ -12,7 +12,7 @@ import { api, askAll, type Call, KafkaError, optional, outcomeOf, RESULT } from 
 import { isKafkaTopicName } from "./names.ts";
 import { configEntryOf, topicConfigs } from "./describe_configs.ts";
 
-/** A number of partitions or replicas that means the default. */
+/** A partition count or replication factor that selects the default. */
 const DEFAULT = -1;
 
 const NEW_TOPIC = {
@@ -23,7 +23,7 @@ const NEW_TOPIC = {
   configs: [{ name: "string", value: { type: "string", nullable: 0 } }],
 } as const;
 
-/** Version 4: partitions and replicas may be left to the cluster. 5: the answer has the settings. 7: and the topic's id. */
+/** Version 4: default partition count and replication factor. 5: configs in the response. 7: topic id. */
 export const createTopics = api({
   key: 19,
   versions: [2, 7],
@@ -56,7 +56,7 @@ export const createTopics = api({
     name,
     ...await outcomeOf(async () => {
       if (other !== undefined) {
-        throw new KafkaError("INVALID_REQUEST", `the request names topic ${name} twice`);
+        throw new KafkaError("INVALID_REQUEST", `duplicate topic ${name} in the request`);
       }
       const made = await create(topic!, { validateOnly, call });
       return {
@@ -77,7 +77,7 @@ async function create(
   if (!isKafkaTopicName(name)) {
     throw new KafkaError(
       "INVALID_TOPIC_EXCEPTION",
-      `a topic's name is 1 to 249 of letters, digits, ".", "_" and "-", and not "${name}"`,
+      `invalid topic name "${name}": expected 1 to 249 letters, digits, ".", "_" or "-"`,
     );
   }
   const assigned = assignments.length > 0 ? inOrder(assignments) : undefined;
@@ -100,12 +100,12 @@ function inOrder(assignments: Decoded<typeof NEW_TOPIC>["assignments"]): Assignm
   return sorted.map(({ brokerIds, partitionIndex }, index) => {
     if (partitionIndex === index) return brokerIds;
     throw invalidAssignmentError(
-      `it must name the partitions 0 to ${sorted.length - 1}, each once`,
+      `it must list each of the partitions 0 to ${sorted.length - 1} exactly once`,
     );
   });
 }
 
-/** @throws {KafkaError} unless each partition has so many different nodes, which all run. */
+/** @throws {KafkaError} unless each partition is assigned to `replicas` distinct live nodes. */
 export function mustBeAssignable(
   assigned: Assignments,
   { call: { broker, listener }, replicas }: { replicas: number; call: Call },
@@ -115,15 +115,15 @@ export function mustBeAssignable(
     const unknown = ids.find((id) => !nodes.includes(id));
     if (unknown !== undefined) {
       throw invalidAssignmentError(
-        `it names node ${unknown}, and those that run are ${nodes.join(", ")}`,
+        `node ${unknown} is not among the live nodes ${nodes.join(", ")}`,
       );
     }
     if (ids.length > 0 && ids.length === replicas && new Set(ids).size === replicas) continue;
-    throw invalidAssignmentError(`each partition needs as many different nodes: ${replicas || 1}`);
+    throw invalidAssignmentError(`each partition needs ${replicas || 1} distinct nodes`);
   }
 }
 
-/** The error for an assignment of partitions to nodes. */
+/** Returns the error for an invalid replica assignment. */
 export function invalidAssignmentError(why: string): KafkaError {
-  return new KafkaError("INVALID_REPLICA_ASSIGNMENT", `the assignment is impossible: ${why}`);
+  return new KafkaError("INVALID_REPLICA_ASSIGNMENT", `invalid replica assignment: ${why}`);
 }

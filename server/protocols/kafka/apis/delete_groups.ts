@@ -1,5 +1,5 @@
 /**
- * DeleteGroups: deletes groups without members.
+ * DeleteGroups: deletes empty groups.
  *
  * @module
  */
@@ -24,7 +24,7 @@ export const deleteGroups = api({
   )),
 }));
 
-/** What is left of a share group without members is the queues of its name. */
+/** Deletes one group. An empty share group exists only as the queues with its name. */
 async function deleteOne(broker: Broker, queue: string): Promise<void> {
   try {
     await broker.deleteGroup(queue);

@@ -1,5 +1,5 @@
 /**
- * DeleteRecords: hides what is before an offset.
+ * DeleteRecords: advances the log start offset of partitions.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import { partitionOf } from "./names.ts";
 /** Fields of an error response that differ from their defaults. */
 const ON_ERROR = { lowWatermark: -1 };
 
-/** The offset that stands for everything. */
+/** The offset that selects the high watermark. */
 const ALL = -1;
 
 /** All versions have the same fields. */
@@ -39,7 +39,7 @@ export const deleteRecords = api({
     ...await outcomeOf(async () => {
       const { broker } = call;
       const partition = partitionOf(name, partitionIndex);
-      if (offset < ALL) throw new KafkaError("OFFSET_OUT_OF_RANGE", `there is no ${offset}`);
+      if (offset < ALL) throw new KafkaError("OFFSET_OUT_OF_RANGE", `invalid offset ${offset}`);
       const end = offset === ALL ? (await broker.offsets(partition)).next : offset;
       return { lowWatermark: await broker.deleteRecords(partition, end) };
     }, "produce"),

@@ -7,7 +7,7 @@
 import { api, askAll, KafkaError, optional, outcomeOf } from "./api.ts";
 import { findTopicById, hasId, NO_TOPIC_ID } from "./names.ts";
 
-/** Version 5: texts of errors. 6: topics by id. */
+/** Version 5: error messages. 6: topic ids. */
 export const deleteTopics = api({
   key: 20,
   versions: [1, 6],
@@ -38,16 +38,16 @@ export const deleteTopics = api({
       const { name, topicId } = asked;
       const isById = hasId(asked);
       if (isById && name) {
-        throw new KafkaError("INVALID_REQUEST", `name topic ${name} or its id, not both`);
+        throw new KafkaError("INVALID_REQUEST", `specify topic ${name} by name or id, not both`);
       }
       const known = isById
         ? await findTopicById(broker, topicId)
         : await broker.describeTopic(name ?? "");
       if (known === null) {
         const code = isById ? "UNKNOWN_TOPIC_ID" : "UNKNOWN_TOPIC_OR_PARTITION";
-        throw new KafkaError(code, `there is no topic ${isById ? topicId : name}`);
+        throw new KafkaError(code, `topic ${isById ? topicId : name} not found`);
       }
-      // ⛔ By its name, it is whatever has the name now: this node may know only a topic that was deleted before.
+      // ⛔ Don't pass the id for a deletion by name. The local id may be stale, and belong to an earlier topic.
       await broker.deleteTopic(known.name, isById ? topicId : null);
       return { name: known.name, topicId: known.topicId };
     }),

@@ -8,10 +8,10 @@ import { authorizedOperations } from "./acls.ts";
 import { api, ERROR_CODES, NO_ERROR, OPERATIONS_UNKNOWN } from "./api.ts";
 import { clusterFields } from "./metadata.ts";
 
-/** `endpointType`: nodes that serve clients. */
+/** The `endpointType` of brokers. */
 const BROKERS = 1;
 
-/** Version 1: brokers or controllers. */
+/** Version 1: endpoint type. */
 export const describeCluster = api({
   key: 60,
   versions: [0, 1],
@@ -39,7 +39,7 @@ export const describeCluster = api({
   if (endpointType !== BROKERS) {
     return {
       errorCode: ERROR_CODES.UNSUPPORTED_ENDPOINT_TYPE,
-      errorMessage: "all nodes serve clients: ask for brokers, not for controllers",
+      errorMessage: "controller endpoints are not supported: request broker endpoints",
       clusterId: "",
       brokers: [],
     };

@@ -1,5 +1,5 @@
 /**
- * DescribeConfigs: says what settings topics, nodes and groups have.
+ * DescribeConfigs: returns the settings of topics, nodes and groups.
  *
  * @module
  */
@@ -11,12 +11,12 @@ import { GROUP_SETTINGS } from "../../../features/queues/mod.ts";
 import { api, askDistinct, type Call, KafkaError, outcomeOf, RESULT } from "./api.ts";
 import { findTopic } from "./names.ts";
 
-/** Kafka's numbers for what has settings. */
+/** Kafka's config resource types. */
 export const RESOURCE = { topic: 2, broker: 4, group: 32 } as const;
 
-/** Kafka's numbers for the types of values. */
+/** Kafka's config value types. */
 const CONFIG_TYPE = { boolean: 1, string: 2, long: 5, double: 6, list: 7 } as const;
-/** Kafka's numbers for where a value comes from. */
+/** Kafka's config sources. */
 const CONFIG_SOURCE = { topic: 1, node: 2, cluster: 3, static: 4, default: 5, group: 8 } as const;
 
 /** Version 3: types and documentation. */
@@ -60,7 +60,7 @@ export const describeConfigs = api({
       ...resource,
       ...await outcomeOf(async () => {
         const configs = await configsOf(resource, call);
-        // Some clients ask for all settings with an empty list.
+        // Some clients send an empty list to request all settings.
         const wanted = keys === null || keys.length === 0
           ? configs
           : configs.filter(({ setting }) => keys.includes(setting.name));
@@ -86,7 +86,7 @@ async function configsOf(
 ): Promise<readonly DescribedSetting[]> {
   if (resourceType === RESOURCE.broker) {
     const settings = await call.broker.nodeSettings(nodeOf(name));
-    // Of all nodes only what was changed, as in Kafka: their static values may differ.
+    // The cluster-wide resource has only dynamic settings, as in Kafka, because static values may differ by node.
     return settings.filter(({ synonyms }) => name !== "" || synonyms[0]!.source === "cluster");
   }
   if (resourceType === RESOURCE.group) {
@@ -100,26 +100,26 @@ async function configsOf(
   return topicConfigs(call.broker, topic);
 }
 
-/** Describes a topic's settings. In Kafka the replication factor is no config, and tools would try to delete it. */
+/** Describes a topic's settings. Omits the replication factor, which isn't a Kafka config: tools would delete it. */
 export function topicConfigs(broker: Broker, topic: TopicDescription): DescribedSetting[] {
   return broker.settingValues(topic).filter(({ setting }) =>
     setting !== TOPIC_SETTINGS.replicationFactor
   );
 }
 
-/** The error for other kinds of resources. */
+/** Returns the error for an unsupported resource type. */
 export function unknownResource(type: number): KafkaError {
-  return new KafkaError("INVALID_REQUEST", `resources of type ${type} have no settings here`);
+  return new KafkaError("INVALID_REQUEST", `unsupported config resource type ${type}`);
 }
 
-/** The node that a resource's name means; without a name, all nodes. */
+/** Parses a broker resource name. An empty name selects all nodes. */
 export function nodeOf(name: string): number {
   if (name === "") return ALL_NODES;
   if (/^[1-9]\d{0,9}$/.test(name)) return Number(name);
-  throw new KafkaError("INVALID_REQUEST", `a node is named by its id, and not "${name}"`);
+  throw new KafkaError("INVALID_REQUEST", `invalid broker id "${name}"`);
 }
 
-/** Returns the fields that DescribeConfigs and CreateTopics both have for a setting. */
+/** Returns the config entry fields that DescribeConfigs and CreateTopics share. */
 export function configEntryOf(
   { setting, synonyms }: DescribedSetting,
 ): { name: string; value: string; readOnly: boolean; configSource: number; isSensitive: boolean } {

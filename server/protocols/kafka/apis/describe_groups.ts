@@ -1,5 +1,5 @@
 /**
- * DescribeGroups: groups with their members, if these share the partitions among themselves.
+ * DescribeGroups: describes classic groups and their members.
  *
  * @module
  */
@@ -15,7 +15,7 @@ import {
   outcomeOf,
 } from "./api.ts";
 
-/** What Kafka calls the states. */
+/** Kafka's names of the group states. */
 export const GROUP_STATES: Readonly<Record<GroupState, string>> = {
   empty: "Empty",
   joining: "PreparingRebalance",
@@ -24,7 +24,7 @@ export const GROUP_STATES: Readonly<Record<GroupState, string>> = {
   reconciling: "Reconciling",
 };
 
-/** Version 1: throttle time. 3: what the client may do. 4: static members. */
+/** Version 1: throttle time. 3: authorized operations. 4: static membership. */
 export const describeGroups = api({
   key: 15,
   versions: [0, 5],
@@ -56,12 +56,12 @@ export const describeGroups = api({
   const request = { groupIds, ...options };
   return describeEachGroup(request, call, async (groupId) => {
     const group = await call.broker.describeGroup(groupId);
-    // ConsumerGroupDescribe describes the others.
+    // ConsumerGroupDescribe handles KIP-848 groups.
     if (group?.kind !== "classic") {
       return { groupState: "Dead", protocolType: "", protocolData: "", members: [] };
     }
     const { members, protocol, protocolType, state } = group;
-    // During a rebalance they are outdated.
+    // The protocol, member metadata and assignments are stale during a rebalance.
     const present = <T>(value: T, nothing: T) => state === "stable" ? value : nothing;
     return {
       groupState: GROUP_STATES[state],
@@ -78,10 +78,10 @@ export const describeGroups = api({
   });
 });
 
-/** The fields that a described group has in all three protocols. */
+/** The result fields that classic, consumer and share groups have in common. */
 type GroupResult = ErrorFields & { groupId: string; authorizedOperations: number };
 
-/** The response to a request that describes groups. `describe` returns the other fields of a group, or throws its error. */
+/** Builds the response of a group describe API. `describe` returns a group's remaining fields, or throws. */
 export async function describeEachGroup<T extends object>(
   request: { groupIds: readonly string[]; includeAuthorizedOperations: boolean },
   call: Call,

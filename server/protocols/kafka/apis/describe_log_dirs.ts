@@ -1,5 +1,5 @@
 /**
- * DescribeLogDirs: lists the partitions that this node has replicas of, with their bytes.
+ * DescribeLogDirs: lists this node's replicas and their sizes.
  *
  * @module
  */
@@ -8,10 +8,10 @@ import { parsePartitionName } from "../../../metadata/mod.ts";
 import { api, NO_ERROR } from "./api.ts";
 import { shownName } from "./names.ts";
 
-/** All partitions share a node's data directory. Its path is nobody's business. */
+/** The name of the only log directory. The real path is not disclosed. */
 const LOG_DIR = "data";
 
-/** Version 3: an error for all. 4: the sizes of the disk, which nobody asks for here. */
+/** Version 3: top-level error code. 4: total and usable bytes, which are reported as unknown. */
 export const describeLogDirs = api({
   key: 35,
   versions: [1, 4],

@@ -1,5 +1,6 @@
 /**
- * DescribeProducers: what partitions know of their producers. With it, `kafka-transactions` finds transactions that hang.
+ * DescribeProducers: returns the producer state of partitions. `kafka-transactions` uses it to find hanging
+ * transactions.
  *
  * @module
  */
@@ -9,7 +10,7 @@ import { api, askPartitions, outcomeOf } from "./api.ts";
 import { isInternalTopic, partitionOf } from "./names.ts";
 import { eachPartitionOnce } from "./offset_fetch.ts";
 
-/** It has one version. */
+/** Only version 0 exists. */
 export const describeProducers = api({
   key: 61,
   versions: [0, 0],
@@ -41,7 +42,7 @@ export const describeProducers = api({
     topics: await askPartitions(topics, call, async ({ name }, partitionIndex) => ({
       partitionIndex,
       ...await outcomeOf(async () => {
-        // The tool asks for all topics. Offsets of groups are no producer's messages here.
+        // The tool queries all topics. The offsets topic has no producer state in Walrus.
         if (isInternalTopic(name)) return { activeProducers: [] };
         const found = await call.broker.transactionCalls.producers(
           partitionOf(name, partitionIndex),

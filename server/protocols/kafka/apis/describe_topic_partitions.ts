@@ -1,5 +1,5 @@
 /**
- * DescribeTopicPartitions (KIP-966): what Metadata says about topics, in pages and in the order of their names.
+ * DescribeTopicPartitions (KIP-966): paginated topic metadata, sorted by topic name.
  *
  * @module
  */
@@ -8,7 +8,7 @@ import { api, OPERATIONS_UNKNOWN } from "./api.ts";
 import { resultFor, withOperations } from "./metadata.ts";
 import { allTopics, NO_TOPIC_ID } from "./names.ts";
 
-/** Partitions in one response. As in Kafka. */
+/** Maximum number of partitions per response, as in Kafka. */
 const PAGE_MAX = 2000;
 
 const CURSOR = {
@@ -18,7 +18,7 @@ const CURSOR = {
 } as const;
 const NODES = { type: ["int32"], nullable: 0, default: null } as const;
 
-/** Without names: all topics. */
+/** An empty topic list selects all topics. */
 export const describeTopicPartitions = api({
   key: 75,
   versions: [0, 0],
@@ -59,7 +59,7 @@ export const describeTopicPartitions = api({
     if (left === 0) return { topics, nextCursor: { topicName: name, partitionIndex: 0 } };
     const topic = await resultFor(call.broker, { name, topicId: NO_TOPIC_ID }, () => false);
     const from = name === cursor?.topicName ? Math.max(0, cursor.partitionIndex) : 0;
-    // Any replica can lead, so none is special. Java's client can't read a null here.
+    // Any replica can lead, so these lists are empty. The Java client cannot read null here.
     const partitions = topic.partitions.slice(from, from + left)
       .map((partition) => ({ ...partition, eligibleLeaderReplicas: [], lastKnownElr: [] }));
     topics.push({ ...withOperations(topic, call), partitions });

@@ -1,5 +1,5 @@
 /**
- * DescribeTransactions: the state of transactional ids. Any node answers.
+ * DescribeTransactions: returns the state of transactional ids. Any node can serve it.
  *
  * @module
  */
@@ -8,7 +8,7 @@ import { parsePartitionName } from "../../../metadata/mod.ts";
 import type { TransactionState } from "../../../features/transactions/mod.ts";
 import { api, askAll, KafkaError, outcomeOf } from "./api.ts";
 
-/** Kafka's names of the states. */
+/** Kafka's names of the transaction states. */
 export const STATE_NAMES: Readonly<Record<TransactionState, string>> = {
   empty: "Empty",
   open: "Ongoing",
@@ -18,7 +18,7 @@ export const STATE_NAMES: Readonly<Record<TransactionState, string>> = {
   aborted: "CompleteAbort",
 };
 
-/** It has one version. */
+/** Only version 0 exists. */
 export const describeTransactions = api({
   key: 65,
   versions: [0, 0],
@@ -42,7 +42,9 @@ export const describeTransactions = api({
     transactionalId: id,
     ...await outcomeOf(async () => {
       const found = await broker.transactionCalls.describe(id);
-      if (found === null) throw new KafkaError("TRANSACTIONAL_ID_NOT_FOUND", `there is no ${id}`);
+      if (found === null) {
+        throw new KafkaError("TRANSACTIONAL_ID_NOT_FOUND", `transactional id ${id} not found`);
+      }
       const byTopic = Map.groupBy(found.partitions.map(parsePartitionName), ({ topic }) => topic);
       return {
         transactionState: STATE_NAMES[found.state],

@@ -1,13 +1,13 @@
 /**
- * EndTxn: a producer commits or aborts its transaction. It is answered when the decision is durable. The partitions hear of
- * it then.
+ * EndTxn: commits or aborts a transaction. The response is sent once the decision is durable. The transaction markers
+ * are written afterward.
  *
  * @module
  */
 
 import { api, ERROR_CODES, transactionCodeOf } from "./api.ts";
 
-/** Version 2: PRODUCER_FENCED. 4: TRANSACTION_ABORTABLE. 5: the new protocol, with an epoch for each transaction. */
+/** Version 2: PRODUCER_FENCED. 4: TRANSACTION_ABORTABLE. 5: KIP-890, which bumps the epoch for each transaction. */
 export const endTxn = api({
   key: 26,
   versions: [0, 5],

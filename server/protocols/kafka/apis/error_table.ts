@@ -1,5 +1,5 @@
 /**
- * The one table from the broker's errors to Kafka's error codes.
+ * Maps broker errors to Kafka error codes.
  *
  * @module
  */
@@ -17,30 +17,30 @@ import { ThrottledError } from "../../../quotas/mod.ts";
 import { ERROR_CODES, type ErrorName } from "../codec/mod.ts";
 
 /**
- * What a request is about. Clients repeat a request only after certain errors, which depend on that, and take all others for
- * final.
+ * The category of a request. Clients retry a different set of error codes in each category, and treat the others as
+ * fatal.
  *
- * - `produce`: what the leader of a partition writes.
- * - `read`: Fetch, and questions about offsets.
+ * - `produce`: writes to a partition leader.
+ * - `read`: Fetch and offset lookups.
  * - `metadata`: a topic in Metadata.
- * - `change`: changes of topics, settings and users, and questions about them.
- * - `group`: requests to the coordinator of groups. ⛔ After COORDINATOR_NOT_AVAILABLE, KafkaJS doesn't look for another one,
- *   and Sarama ends.
- * - `anyNode`: FindCoordinator and ListGroups. After NOT_COORDINATOR, a client would ask who coordinates: it just did, and
- *   Java's tools report it as an error.
- * - `positions`: OffsetFetch, which any node answers. ⛔ So it never sends a client to another coordinator: librdkafka then
- *   asks no more, and never reads the partition.
+ * - `change`: admin requests for topics, settings and users.
+ * - `group`: requests to the group coordinator. ⛔ Avoid COORDINATOR_NOT_AVAILABLE: KafkaJS doesn't rediscover the
+ *   coordinator after it, and Sarama stops.
+ * - `anyNode`: FindCoordinator and ListGroups. NOT_COORDINATOR would make a client repeat the coordinator lookup, and
+ *   the Java tools report it as an error.
+ * - `positions`: OffsetFetch, which any node serves. ⛔ Never redirect the client to another coordinator: librdkafka
+ *   then stops retrying and never consumes the partition.
  */
 export type Side = "produce" | "read" | "metadata" | "change" | "group" | "anyNode" | "positions";
 
 type Codes = Readonly<Record<Side, ErrorName>>;
 
-/** After these, clients look who can do it now, and ask again. */
+/** Codes that make clients refresh the leader or coordinator and retry. */
 const RETRY_AFTER_LOOKUP: Codes = {
-  // ⛔ After NOT_ENOUGH_REPLICAS, producers don't look for another leader. If this node is cut off, there is one.
+  // ⛔ Not NOT_ENOUGH_REPLICAS, which triggers no metadata refresh. If this node is isolated, there is a new leader.
   produce: "NOT_LEADER_OR_FOLLOWER",
   read: "NOT_LEADER_OR_FOLLOWER",
-  // ⛔ Clients mustn't take the topic for a missing one.
+  // ⛔ Clients must not conclude that the topic doesn't exist.
   metadata: "LEADER_NOT_AVAILABLE",
   change: "NOT_CONTROLLER",
   group: "NOT_COORDINATOR",
@@ -48,20 +48,20 @@ const RETRY_AFTER_LOOKUP: Codes = {
   positions: "COORDINATOR_LOAD_IN_PROGRESS",
 };
 
-/** Another replica may have the records, or room for them. */
+/** Codes for local storage errors. Another replica may have the records or free space. */
 const ON_THIS_DISK: Codes = {
   ...RETRY_AFTER_LOOKUP,
   produce: "KAFKA_STORAGE_ERROR",
   read: "KAFKA_STORAGE_ERROR",
 };
 
-/** ⛔ States that pass. Clients must repeat the request by themselves: a program that gets the error may end. */
+/** Transient errors. ⛔ They must map to retriable codes, because an application may exit on any other error. */
 const PASSING = {
   notLeader: RETRY_AFTER_LOOKUP,
   segmentClosed: RETRY_AFTER_LOOKUP,
   unavailable: RETRY_AFTER_LOOKUP,
-  // Producers go on trying until the last node is upgraded.
-  // Who repeats a change would be told that the topic exists already, and needn't know that it was done.
+  // Not NOT_CONTROLLER for admin requests: an automatic retry could report that the topic already exists, although
+  // this request created it.
   outcomeUnknown: {
     ...RETRY_AFTER_LOOKUP,
     produce: "REQUEST_TIMED_OUT",
@@ -72,11 +72,11 @@ const PASSING = {
   storageFailed: ON_THIS_DISK,
 } as const satisfies Partial<Record<ErrorCode, Codes>>;
 
-/** What repeating doesn't help with, whatever the request. */
+/** Errors that have the same code in every category. */
 const FINAL: Readonly<Record<Exclude<ErrorCode, keyof typeof PASSING>, ErrorName>> = {
   refused: "INVALID_REQUEST",
   internal: "UNKNOWN_SERVER_ERROR",
-  // Producers and consumers go on asking for a while: another client may create the topic.
+  // Producers and consumers retry for a while, because another client may create the topic.
   unknownTopic: "UNKNOWN_TOPIC_OR_PARTITION",
   invalidSetting: "INVALID_CONFIG",
   topicRecreated: "OFFSET_OUT_OF_RANGE",
@@ -88,27 +88,27 @@ const FINAL: Readonly<Record<Exclude<ErrorCode, keyof typeof PASSING>, ErrorName
   invalidAssignment: "INVALID_REPLICA_ASSIGNMENT",
   outOfOrderSequence: "OUT_OF_ORDER_SEQUENCE_NUMBER",
   producerFenced: "INVALID_PRODUCER_EPOCH",
-  // Only transactional producers get it, and they repeat their request.
+  // Only transactional producers receive it, and they retry.
   transactionEnding: "CONCURRENT_TRANSACTIONS",
   invalidTransactionState: "INVALID_TXN_STATE",
   unknownProducer: "INVALID_PRODUCER_ID_MAPPING",
   invalidTimeout: "INVALID_TRANSACTION_TIMEOUT",
-  // Consumers ask again.
+  // Consumers retry.
   offsetPending: "UNSTABLE_OFFSET_COMMIT",
-  // Kafka's clients name no position that they expect.
+  // Kafka clients don't send conditional offset commits.
   positionMoved: "INVALID_REQUEST",
-  // After these two, consumers ask for new metadata first.
+  // After these two, consumers refresh their metadata and retry.
   fencedLeaderEpoch: "FENCED_LEADER_EPOCH",
   unknownLeaderEpoch: "UNKNOWN_LEADER_EPOCH",
   unauthenticated: "SASL_AUTHENTICATION_FAILED",
-  // Another node has refused it, and its answer doesn't say what for.
+  // Another node denied the request, and its response doesn't include the resource type.
   forbidden: "CLUSTER_AUTHORIZATION_FAILED",
-  // ⛔ Not THROTTLING_QUOTA_EXCEEDED: clients would try again until their time is up, and never show the reason.
+  // ⛔ Not THROTTLING_QUOTA_EXCEEDED, which clients retry until they time out, without showing the reason.
   shareFull: "POLICY_VIOLATION",
   unknownQueue: "GROUP_ID_NOT_FOUND",
 };
 
-/** The same for missing rights, by what they are for. */
+/** Authorization errors by resource type. */
 const FORBIDDEN: Readonly<Record<ForbiddenError["resource"], ErrorName>> = {
   topic: "TOPIC_AUTHORIZATION_FAILED",
   group: "GROUP_AUTHORIZATION_FAILED",
@@ -116,7 +116,7 @@ const FORBIDDEN: Readonly<Record<ForbiddenError["resource"], ErrorName>> = {
   transaction: "TRANSACTIONAL_ID_AUTHORIZATION_FAILED",
 };
 
-/** The same for what groups refuse. Members join again where that helps. */
+/** Group errors. Members rejoin after some of them. */
 const GROUP_ERRORS: Readonly<Record<Exclude<GroupProblem, "unavailable">, ErrorName>> = {
   invalidGroup: "INVALID_GROUP_ID",
   invalidSessionTimeout: "INVALID_SESSION_TIMEOUT",
@@ -140,7 +140,7 @@ const GROUP_ERRORS: Readonly<Record<Exclude<GroupProblem, "unavailable">, ErrorN
   metadataTooLarge: "OFFSET_METADATA_TOO_LARGE",
 };
 
-/** An error that only Kafka's protocol has, such as an impossible number in a request. */
+/** An error with an explicit Kafka error code, such as for an invalid request field. */
 export class KafkaError extends Error {
   override readonly name = "KafkaError";
 
@@ -149,25 +149,25 @@ export class KafkaError extends Error {
   }
 }
 
-/** The error code and the text for a response. */
+/** The error code and message of a response. */
 export interface ErrorFields {
   readonly errorCode: number;
   readonly errorMessage: string | null;
 }
 
-/** The same in a schema. */
+/** The schema of {@link ErrorFields}. */
 export const RESULT = {
   errorCode: "int16",
   errorMessage: { type: "string", nullable: 0 },
 } as const;
 
-/** For a response without an error. */
+/** The error fields of a successful response. */
 export const NO_ERROR: ErrorFields = { errorCode: ERROR_CODES.NONE, errorMessage: null };
 
 /**
- * Returns what a client is told about the error.
+ * Converts an error to a response's error code and message.
  *
- * @throws the error itself if it is a bug: that ends the connection, and is logged.
+ * @throws the error itself if it is a bug. The session logs it and closes the connection.
  */
 export function errorFields(error: unknown, side: Side = "change"): ErrorFields {
   if (error instanceof GroupError) {
@@ -175,7 +175,7 @@ export function errorFields(error: unknown, side: Side = "change"): ErrorFields 
     const name = problem === "unavailable" ? RETRY_AFTER_LOOKUP[side] : GROUP_ERRORS[problem];
     return { errorCode: ERROR_CODES[name], errorMessage };
   }
-  // ⛔ After NOT_COORDINATOR a member closes the connection, and sends no heartbeats until it has a new one.
+  // ⛔ Not NOT_COORDINATOR, after which a member disconnects and sends no heartbeats until it has reconnected.
   if (error instanceof ThrottledError && side === "group") {
     return { errorCode: ERROR_CODES.COORDINATOR_LOAD_IN_PROGRESS, errorMessage: error.message };
   }
@@ -193,14 +193,14 @@ export function errorFields(error: unknown, side: Side = "change"): ErrorFields 
   return { errorCode: ERROR_CODES[name], errorMessage: wireMessage(error) };
 }
 
-/** Returns only the code; `null` is no error. */
+/** Returns only the error code. `null` maps to NONE. */
 export function codeOf(error: unknown, side: Side): number {
   return error === null ? ERROR_CODES.NONE : errorFields(error, side).errorCode;
 }
 
 /**
- * The same for a request to the coordinator of transactions. `supportsProducerFenced`: its version has a code for a producer that must
- * end (KIP-588).
+ * Like {@link codeOf}, for the transaction coordinator. `supportsProducerFenced` specifies whether the request version
+ * supports PRODUCER_FENCED (KIP-588).
  */
 export function transactionCodeOf(
   error: unknown,
@@ -213,8 +213,8 @@ export function transactionCodeOf(
 }
 
 /**
- * Does what a request wants, and says how it went, with the fields that `work` returns. After an error they are missing: the
- * response has their defaults.
+ * Runs `work` and returns its fields together with the error fields. After an error, only the error fields are
+ * returned, so the response uses the defaults for the others.
  */
 export async function outcomeOf<T extends object>(
   work: () => T | void | Promise<T | void>,

@@ -1,5 +1,5 @@
 /**
- * Fetch: reads batches of many partitions, and waits until there are enough.
+ * Fetch: reads record batches from many partitions, and long-polls until `minBytes` are available.
  *
  * @module
  */
@@ -39,44 +39,44 @@ import {
 import { OFFSETS_READ_MAX, offsetsRecordsOf } from "./consumer_offsets.ts";
 import { isKafkaTopicName, nameOfId, readablePartitionOf } from "./names.ts";
 
-/** Bytes in one response, however many partitions a client asks for. One long batch may exceed it. */
+/** Maximum response size across all partitions, in bytes. A single large batch may exceed it. */
 const RESPONSE_BYTES_MAX = 4 * READ_BYTES_MAX;
-/** The limit while the budget for large responses is used up. */
+/** Maximum response size while the budget for large responses is exhausted, in bytes. */
 const SMALL_RESPONSE_BYTES = 16 * 1024;
 /**
- * A response isn't so long that the user's quota would delay the next request for longer than this, milliseconds. ⛔ Some
- * clients, such as KafkaJS and Sarama, send the heartbeats of their groups on the same connection.
+ * Maximum throttle time that one response may cause, in milliseconds. The response is shrunk to fit. ⛔ Some clients,
+ * such as KafkaJS and Sarama, send group heartbeats on the same connection.
  */
 const DELAY_MS_MAX = 5000;
-/** The longest wait for messages, milliseconds, whatever a client asks for. */
+/** Upper bound of a request's `maxWaitMs`. */
 const WAIT_MS_MAX = 60_000;
-/** A read holds a buffer of more than 1 MiB. If it brought less than this, the batches are copied instead, bytes. */
+/** Minimum result size that keeps its read buffer, which exceeds 1 MiB. Smaller results are copied, in bytes. */
 const OWN_BUFFER_BYTES_MIN = 128 * 1024;
 
-/** So many partitions without news are looked at before others may have their turn. */
+/** Number of idle partitions that are checked between two opportunities to yield. */
 const QUICK_PARTITIONS = 16;
 /**
- * So many reads in a row may find only aborted batches. Then the client gets one of them: it would get no answer in time
- * behind gigabytes.
+ * Maximum number of consecutive reads that return only aborted batches. After that, one is sent to the client, which
+ * would time out if gigabytes were skipped.
  */
 const ABORTED_READS_MAX = 64;
 /**
- * After a fetch has passed this many offsets without a record, it reads at least {@link GAP_READ_BYTES} at a time, which
- * covers a whole segment of gaps. With a client's limit of one byte, a gap would cost a read for each 2^19 offsets.
+ * After a fetch has skipped this many offsets without a record, it reads at least {@link GAP_READ_BYTES} at a time,
+ * which covers a segment of gaps. Otherwise a client limit of one byte would cost one read per 2^19 offsets.
  */
 const LONG_GAP_OFFSETS = 2 ** 24;
 const GAP_READ_BYTES = 64 * 1024;
-/** The isolation level of those who read committed messages only. */
+/** The `read_committed` isolation level. */
 export const READ_COMMITTED = 1;
 const NO_LIMITS = { bytes: Infinity, count: Number.MAX_SAFE_INTEGER } as const;
 const NO_RECORDS = new Uint8Array(0);
 
-/** A topic's id. It can also be a name. */
+/** Matches a topic id, which is also a valid topic name. */
 const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/;
 
 /**
- * Version 5: the first offset that is left. 7: sessions, which nobody has here. 9: leader epochs. 11: the client's rack. 12: the
- * epoch of what the client read last.
+ * Version 5: log start offset. 7: fetch sessions, which are not supported. 9: leader epochs. 11: rack id. 12: last
+ * fetched epoch.
  */
 const FETCH = {
   key: 1,
@@ -134,13 +134,13 @@ type PartitionRequest = FetchRequest["topics"][number]["partitions"][number];
 type PartitionResult = TopicResult["partitions"][number];
 
 /**
- * Returns messages as soon as there are enough, or the time is up, or a partition has an error. A request without
- * partitions is how the Java client ends its fetch session: it waits for the answer in `close()`.
+ * Responds when `minBytes` are available, the wait times out, or a partition has an error. A request without partitions
+ * returns immediately, because the Java client sends one to close its fetch session and blocks on it in `close()`.
  */
 export const fetchMessages = api(FETCH, async (request, call) => {
   const sessionError = errorOfSession(request);
   if (sessionError !== ERROR_CODES.NONE) return { errorCode: sessionError, responses: [] };
-  // One question serves all partitions and all looks. Mostly its answer comes while the request waits.
+  // One leadership check covers all partitions and rounds. It usually completes during the long poll.
   let question: LeadershipCheck | null = null;
   const ask = () => question ??= call.broker.confirmLeadership();
   const zone = request.rackId === "" ? null : call.broker.zoneFetch(request.rackId);
@@ -161,52 +161,51 @@ export const fetchMessages = api(FETCH, async (request, call) => {
 });
 
 /**
- * There are no fetch sessions: each request names all partitions, and gets an answer for all. A client that wants a
- * session is told that it has none by the id 0. Only a request that continues a session has an epoch above 0. Otherwise
- * the id means nothing: kafka-go's is -1.
+ * Fetch sessions are not supported, so every fetch is a full fetch. Session id 0 in the response declines a new
+ * session. Only an incremental fetch has an epoch above 0. The request's id is ignored: kafka-go sends -1.
  */
 function errorOfSession({ sessionEpoch }: FetchRequest): number {
   return sessionEpoch > 0 ? ERROR_CODES.FETCH_SESSION_ID_NOT_FOUND : ERROR_CODES.NONE;
 }
 
-/** A result without records and offsets. librdkafka takes null records for a broken response, and asks again at once. */
+/** A result without records or offsets. librdkafka treats null records as malformed and retries immediately. */
 function emptyResult(partitionIndex: number, errorCode: number): PartitionResult {
   return { partitionIndex, errorCode, highWatermark: -1, records: [] };
 }
 
-/** What all looks of a request share. */
+/** State that all rounds of a request share. */
 interface SharedByRounds {
   readonly ask: () => LeadershipCheck;
-  /** `null`: the client names no rack. */
+  /** `null` if the client specified no rack. */
   readonly zone: ZoneFetch | null;
 }
 
-/** A partition that seemed to have nothing, before that was certain. */
+/** A partition that had no new data before leadership was confirmed. */
 interface UnconfirmedEnd {
   readonly partition: string;
   readonly nothing: FetchedMessages;
   readonly result: PartitionResult;
-  /** Another node leads it. */
+  /** Whether this node serves the partition as a follower. */
   readonly isFollowed: boolean;
 }
 
-/** One look at all partitions of a request. */
+/** One pass over all partitions of a request. It owns the read buffers until `release`. */
 class FetchRound implements Look {
   readonly responses: TopicResult[] = [];
-  /** Bytes of batches that were found. */
+  /** Total size of the batches read. */
   bytes = 0;
   hasError = false;
-  /** A partition has more than was read. The client gets that only with its next request. */
+  /** Whether a partition has more data, which the client gets with its next request. */
   hasMore = false;
-  /** Where new messages would be. */
+  /** The offsets at which to wait for new data. */
   readonly places: DataWaitTarget[] = [];
-  /** For partitions whose messages are in flight from the bucket or the leader. All of these requests run together. */
+  /** In-flight reads from the bucket or the leader. They run concurrently. */
   readonly arrivals: Set<Promise<void>> = new Set();
   readonly #isolation: Isolation;
   readonly #request: FetchRequest;
   readonly #call: Call;
   readonly #limitBytes: number;
-  /** Memory for read buffers that the response has taken from the budget. */
+  /** Bytes of the response budget that remain reserved for read buffers. */
   #reservedBytes = 0;
   readonly #releases: (() => void)[] = [];
   readonly #ask: () => LeadershipCheck;
@@ -251,8 +250,9 @@ class FetchRound implements Look {
   }
 
   /**
-   * Waits for the answer to the question, and looks at these partitions again. It waits briefly, above all with messages
-   * in hand: Raft may have no leader. ⛔ Where the end isn't certain then, the client mustn't take its place for the end.
+   * Waits for the leadership check and rechecks the unconfirmed partitions. The wait is short, especially if there are
+   * records to return, because Raft may have no leader. ⛔ An unconfirmed high watermark is reported one higher, so that
+   * the client doesn't conclude that it has reached the end.
    */
   async confirmHighWatermarks(): Promise<void> {
     const ageMsMax = this.isSome ? LEADERSHIP_POLL_MS_MIN : LEADERSHIP_POLL_MS_MAX;
@@ -275,7 +275,7 @@ class FetchRound implements Look {
     return now !== null && now !== "cutOff" && now.leaderEpoch === leaderEpoch;
   }
 
-  /** Reserves memory for the response; if there is none, the response is small. */
+  /** Reserves memory for the response and returns its size limit, which is small if the reservation fails. */
   #takeBudget(): number {
     const { responses } = this.#call.budgets;
     let bytes = Math.min(this.#request.maxBytes, RESPONSE_BYTES_MAX);
@@ -289,23 +289,23 @@ class FetchRound implements Look {
     return bytes;
   }
 
-  /** Gives the memory of everything that was read back. */
+  /** Releases all read buffers and reservations. */
   release(): void {
     for (const release of this.#releases.splice(0)) release();
   }
 
-  /** Reads one partition after the other, so that the first ones can use the whole limit, as the client expects. */
+  /** Reads the partitions in request order, so that the first ones can use the entire limit, as clients expect. */
   async #read(): Promise<void> {
     const { turns } = this.#call.budgets;
     let steps = 0;
     for (const { partitions, topic } of this.#request.topics) {
       const results: PartitionResult[] = [];
-      // @platformatic/kafka sends a topic's id in place of its name, unless a server has a version with ids.
+      // @platformatic/kafka sends the topic id as the name if the server supports no version with topic ids.
       const name = (UUID.test(topic) ? await nameOfId(this.#call.broker, topic) : null) ?? topic;
       for (const partition of partitions) {
         const nothing = this.#emptyResultOf(name, partition);
         results.push(nothing ?? await this.#readPartition(name, partition));
-        // A request may name 100,000 partitions, also of as many topics.
+        // Yield regularly, because a request can list 100,000 partitions or topics.
         const isLong = ++steps % QUICK_PARTITIONS === 0 || nothing === null;
         if (isLong && turns.isTimeUp) await turns.nextAfter(steps);
       }
@@ -314,7 +314,7 @@ class FetchRound implements Look {
     this.#zone?.queryLeaders();
   }
 
-  /** Answers at once for a partition without news, or one that another node should serve; `null`: read it. */
+  /** Fast path for a partition without new data or with a preferred read replica. Returns `null` if a read is needed. */
   #emptyResultOf(
     topic: string,
     { currentLeaderEpoch, fetchOffset, partition: partitionIndex }: PartitionRequest,
@@ -332,7 +332,7 @@ class FetchRound implements Look {
       ...this.#isolation,
     }) ?? null;
     if (followed === "cutOff") {
-      // ⛔ Only an error makes a client leave its preferred replica.
+      // ⛔ Only an error makes a client switch away from its preferred read replica.
       this.hasError = true;
       return emptyResult(partitionIndex, ERROR_CODES.NOT_LEADER_OR_FOLLOWER);
     }
@@ -340,7 +340,7 @@ class FetchRound implements Look {
     const nothing = followed ??
       this.#call.broker.emptyFetchFrom(partition, fetchOffset, this.#isolation);
     if (nothing === null) return null;
-    // Another epoch has to be checked.
+    // A different leader epoch needs the full check.
     if (!isFollowed && currentLeaderEpoch >= 0 && currentLeaderEpoch !== nothing.leaderEpoch) {
       return null;
     }
@@ -372,13 +372,13 @@ class FetchRound implements Look {
     }
   }
 
-  /** Returns `null` if there is no room now for a long batch. */
+  /** Returns `null` if there is no memory for a large batch, or "notYet" if the data is still in flight. */
   async #readBatches(
     read: () => Promise<FetchedMessages>,
   ): Promise<FetchedMessages | "notYet" | null> {
     const { long } = this.#call;
     try {
-      // ⛔ Who holds batches must not wait for the room of a long one: two clients could wait for each other.
+      // ⛔ Don't wait for memory while holding batches, because two clients could deadlock.
       return this.bytes === 0 ? await long.read(read) : long.fitting(await read());
     } catch (error) {
       if (!(error instanceof WouldBlockError)) throw error;
@@ -388,10 +388,10 @@ class FetchRound implements Look {
   }
 
   /**
-   * ⛔ A client gets messages of a leader epoch only when it knows the epoch, as in Kafka. librdkafka drops messages that it
-   * has fetched and not handed out yet, if newer ones arrive while it asks where the epoch before ends.
+   * Reads one partition. ⛔ As in Kafka, a client gets records of a leader epoch only if it knows that epoch. librdkafka
+   * drops prefetched records if newer ones arrive while it is validating the end of the previous epoch.
    *
-   * Sarama never asks that. It would wait for two seconds at each new segment before it looks for the epoch.
+   * Sarama is exempt. It never validates epochs, and would back off for two seconds at each new segment.
    */
   async #find(
     partition: string,
@@ -403,13 +403,13 @@ class FetchRound implements Look {
     const check = checkEpoch(this.#call, partition, currentLeaderEpoch);
     if (check !== undefined) await check;
     const leftBytes = this.#limitBytes - this.bytes;
-    // One batch always comes, also if it is longer than the limit. But not one from each partition.
+    // The first batch of the response may exceed the limit, but later partitions get no such exception.
     const isFull = leftBytes <= 0 && this.bytes > 0;
     const isOffsets = partition === INTERNAL_OFFSETS_TOPIC;
     const { bytes, count } = isOffsets ? OFFSETS_READ_MAX : NO_LIMITS;
     const bytesMin = offset - askedOffset >= LONG_GAP_OFFSETS ? GAP_READ_BYTES : 1;
     const maxBytes = Math.max(bytesMin, Math.min(partitionMaxBytes, leftBytes, bytes));
-    // ⛔ Behind aborted batches it waits for the bucket. The next look would begin before them, and may never get further.
+    // ⛔ After skipping aborted batches, block on the bucket. The next round would restart before them and could livelock.
     const isNonBlocking = abortedReads === 0, isZoneLocal = this.#zone?.isLocal ?? false;
     const all = { offset, count, maxBytes, isNonBlocking, isZoneLocal, ...this.#isolation };
     const batches = isFull ? null : await this.#readBatches(() => broker.fetch(partition, all));
@@ -419,9 +419,9 @@ class FetchRound implements Look {
     const isUnknown = currentLeaderEpoch >= 0 && leaderEpoch > currentLeaderEpoch;
     if (found.count > 0 && isUnknown && !isSarama) {
       release?.();
-      throw new NotLeaderError(`${partition} is in leader epoch ${leaderEpoch} now`);
+      throw new NotLeaderError(`${partition} has advanced to leader epoch ${leaderEpoch}`);
     }
-    // There may be messages in a partition that was skipped: the client mustn't take its place for the end.
+    // A skipped partition may have records, so report a high watermark beyond the fetch offset.
     const end = Math.max(found.highWatermark ?? 0, isSkipped ? offset + 1 : offset);
     const { isUncommitted } = this.#isolation;
     const lastStableOffset = Math.max(
@@ -433,22 +433,22 @@ class FetchRound implements Look {
     const stored = { bytes: found.bytes, firstOffset };
     const { aborted, isHidden, ...sent } = isOffsets
       ? offsetsRecordsOf(stored, { call: this.#call, leaderEpoch, offset })
-      : kafkaRecordsOf(stored, leaderEpoch, { mayBePieces: this.#call.takesParts() });
+      : kafkaRecordsOf(stored, leaderEpoch, { allowsSlices: this.#call.takesParts() });
     let { records } = sent;
     const next = Math.max(offset, firstOffset + found.count);
-    // ⛔ Also at the stable end that this node knows: the leader may know a later one, and the marker before it.
+    // ⛔ Skip aborted batches even at the local LSO. The leader may have a later LSO, with the marker below it.
     const isPassed = isHidden
       ? abortedReads < ABORTED_READS_MAX
       : records.length === 0 && offset < next && next < visibleEnd;
     if (isPassed) {
-      // ⛔ A gap. The client would ask for the same offset again and again.
+      // ⛔ Skip the gap. Otherwise the client would fetch the same offset forever.
       release?.();
       return await this.#find(partition, { ...request, fetchOffset: next }, {
         askedOffset,
         abortedReads: abortedReads + 1,
       });
     }
-    // The marker comes when the stable end moves. Until then the client stays where it is, and takes that for the end.
+    // The marker becomes visible when the LSO advances. Until then, report the fetch offset as the LSO.
     const isHeldBack = !isUncommitted && abortedReads > 0 && records.length === 0 && !isSkipped;
     const { buffer } = found.bytes;
     const length = lengthOf(records);
@@ -459,7 +459,7 @@ class FetchRound implements Look {
       if (mayKeep) this.#reservedBytes -= buffer.byteLength;
       else records = [concatBytes(records)];
     }
-    // ⛔ Copied records don't need what was read, and the client may never take them. Only the room of a long message stays.
+    // ⛔ Release the buffer of copied records now, because the client may stall. A large message keeps its reservation.
     if (release !== undefined) {
       const isHeld = records[0]?.buffer === buffer || found.bytes.length > READ_BYTES_MAX;
       if (isHeld) this.#releases.push(release);

@@ -1,5 +1,5 @@
 /**
- * FindCoordinator: names the node that coordinates groups and transactions.
+ * FindCoordinator: returns the node that coordinates groups and transactions.
  *
  * @module
  */
@@ -11,7 +11,7 @@ import { api, type Call, ERROR_CODES, optional, outcomeOf } from "./api.ts";
 const GROUP = 0;
 const TRANSACTION = 1;
 
-/** Version 1: the type of the key, and throttle time. 4: several keys. */
+/** Version 1: key type and throttle time. 4: multiple keys. */
 export const findCoordinator = api({
   key: 10,
   versions: [0, 4],
@@ -52,14 +52,14 @@ export const findCoordinator = api({
 async function findNode(keyType: number, { broker, listener }: Call) {
   const nobody = { nodeId: -1, host: "", port: -1 };
   if (keyType !== GROUP && keyType !== TRANSACTION) {
-    const errorMessage = `there are no coordinators for keys of the type ${keyType}`;
+    const errorMessage = `unsupported coordinator key type ${keyType}`;
     return { ...nobody, errorCode: ERROR_CODES.INVALID_REQUEST, errorMessage };
   }
   const found = await outcomeOf(async () => {
     const nodeId = await broker.groups.coordinator();
     const node = broker.describeCluster(listener).nodes.find(({ id }) => id === nodeId);
     if (node !== undefined) return { nodeId, host: node.host, port: node.port };
-    throw new GroupError("unavailable", `node ${nodeId} is not known here yet`);
+    throw new GroupError("unavailable", `coordinator ${nodeId} is not in the local metadata yet`);
   }, "anyNode");
   return { ...nobody, ...found };
 }

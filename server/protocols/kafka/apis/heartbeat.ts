@@ -1,12 +1,12 @@
 /**
- * Heartbeat: a member says that it is there. The answer may tell it to join again.
+ * Heartbeat: renews a member's session. The response may signal a rebalance.
  *
  * @module
  */
 
 import { api, outcomeOf } from "./api.ts";
 
-/** Version 1: throttle time. 3: static members. */
+/** Version 1: throttle time. 3: static membership. */
 export const heartbeat = api({
   key: 12,
   versions: [0, 4],

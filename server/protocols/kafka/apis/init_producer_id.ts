@@ -1,5 +1,5 @@
 /**
- * InitProducerId: gives a producer its id. One with a transactional id fences all that had this id before.
+ * InitProducerId: allocates a producer id. With a transactional id, it fences all earlier producers with that id.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import { api, ERROR_CODES, outcomeOf, transactionCodeOf } from "./api.ts";
 /** Fields of an error response that differ from their defaults. */
 const ON_ERROR = { producerEpoch: -1 };
 
-/** Version 3: a producer may ask again with the id that it has. 4: PRODUCER_FENCED. 5: TRANSACTION_ABORTABLE. */
+/** Version 3: epoch bump for an existing producer id. 4: PRODUCER_FENCED. 5: TRANSACTION_ABORTABLE. */
 export const initProducerId = api({
   key: 22,
   versions: [0, 5],
@@ -35,7 +35,7 @@ export const initProducerId = api({
   if (producerId < 0n !== producerEpoch < 0) {
     return { errorCode: ERROR_CODES.INVALID_REQUEST, producerEpoch: -1 };
   }
-  // A new producer of @platformatic/kafka says 0, not −1. Nobody has that id.
+  // A new @platformatic/kafka producer sends 0 instead of -1. Id 0 is never allocated.
   const known = producerId <= 0n ? null : { producerId, epoch: producerEpoch };
   try {
     const given = await broker.transactions.init(transactionalId, { timeoutMs, known });

@@ -1,5 +1,5 @@
 /**
- * JoinGroup: a member joins, or joins again. Answered when all members have.
+ * JoinGroup: joins or rejoins a group. The response is delayed until all members have joined.
  *
  * @module
  */
@@ -8,8 +8,8 @@ import { GroupError } from "../../../features/groups/mod.ts";
 import { api, codeOf, ERROR_CODES } from "./api.ts";
 
 /**
- * Version 1: a time for rebalances. 2: throttle time. 4: a new member gets its id first, and joins again with it. 5: static
- * members. 7: the answer has the protocol's type. 8: the reason. 9: the leader may be told to assign nothing.
+ * Version 1: rebalance timeout. 2: throttle time. 4: MEMBER_ID_REQUIRED for new members. 5: static membership.
+ * 7: protocol type in the response. 8: reason. 9: the leader may skip the assignment.
  */
 export const joinGroup = api({
   key: 11,
@@ -49,10 +49,10 @@ export const joinGroup = api({
       clientId: client.id,
       clientHost: client.host,
       instanceId: request.groupInstanceId,
-      // Version 0 has one time for both.
+      // In version 0, the session timeout is also the rebalance timeout.
       rebalanceTimeoutMs: rebalanceTimeoutMs < 0 ? sessionTimeoutMs : rebalanceTimeoutMs,
       held: held(),
-      canRepeat: version >= 4,
+      supportsMemberIdRequired: version >= 4,
       canSkipAssignment: version >= 9,
     });
     return {
@@ -60,7 +60,7 @@ export const joinGroup = api({
       errorCode: ERROR_CODES.NONE,
       generationId: joined.generation,
       protocolName: joined.protocol,
-      // Leaders share partitions in the order of these names: so static members keep theirs.
+      // Assignors sort by instance id, so that static members keep their partitions.
       members: joined.members.map(({ instanceId: groupInstanceId, memberId, metadata }) => (
         { memberId, groupInstanceId, metadata }
       )),

@@ -1,12 +1,12 @@
 /**
- * LeaveGroup: members leave, or an administrator removes them.
+ * LeaveGroup: removes members from a group, at their own or an administrator's request.
  *
  * @module
  */
 
 import { api, codeOf, ERROR_CODES, optional, outcomeOf } from "./api.ts";
 
-/** Version 1: throttle time. 3: several members, also static ones. 5: the reason. */
+/** Version 1: throttle time. 3: multiple members and static membership. 5: reason. */
 export const leaveGroup = api({
   key: 13,
   versions: [0, 5],

@@ -1,5 +1,5 @@
 /**
- * ListConfigResources (KIP-1142): names what has settings. So tools find a group that has nothing but settings yet.
+ * ListConfigResources (KIP-1142): lists the resources that have settings, including groups that have only settings.
  *
  * @module
  */
@@ -7,10 +7,10 @@
 import { api, outcomeOf } from "./api.ts";
 import { RESOURCE } from "./describe_configs.ts";
 
-/** Subscriptions to the metrics of clients. There are none here. */
+/** The resource type of client metrics subscriptions, which Walrus doesn't have. */
 const CLIENT_METRICS = 16;
 
-/** Version 0 asks only for those subscriptions. 1: for any kinds of resources; none means all. */
+/** Version 0 lists only client metrics. 1: any resource types, where an empty list selects all. */
 export const listConfigResources = api({
   key: 74,
   versions: [0, 1],

@@ -1,5 +1,5 @@
 /**
- * ListGroups. Tools ask all nodes, and put the answers together.
+ * ListGroups: lists groups. Tools query all nodes and merge the responses.
  *
  * @module
  */
@@ -7,7 +7,7 @@
 import { api, outcomeOf } from "./api.ts";
 import { GROUP_STATES } from "./describe_groups.ts";
 
-/** Version 1: throttle time. 4: states, and only groups in some of them. 5: the same for types. */
+/** Version 1: throttle time. 4: group states and a state filter. 5: group types and a type filter. */
 export const listGroups = api({
   key: 16,
   versions: [0, 5],

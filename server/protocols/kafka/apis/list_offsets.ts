@@ -1,5 +1,5 @@
 /**
- * ListOffsets: finds the first offset, the end, or the first message at or after a time.
+ * ListOffsets: returns the earliest offset, the latest offset, or the first offset at or after a timestamp.
  *
  * @module
  */
@@ -8,14 +8,17 @@ import { api, askPartitions, type Call, checkEpoch, KafkaError, outcomeOf } from
 import { READ_COMMITTED } from "./fetch.ts";
 import { readablePartitionOf } from "./names.ts";
 
-/** What a client may ask for instead of a time. */
+/** Sentinel timestamps. */
 const LATEST = -1;
 const EARLIEST = -2;
 const LARGEST_TIMESTAMP = -3;
 const EARLIEST_LOCAL = -4;
 const LATEST_TIERED = -5;
 
-/** Version 2: isolation, throttle time. 4: leader epochs. 7: the largest time. 8: the first offset on disks. 9: the last one in the bucket. */
+/**
+ * Version 2: isolation level and throttle time. 4: leader epochs. 7: max timestamp. 8: earliest local offset. 9: latest
+ * tiered offset.
+ */
 export const listOffsets = api({
   key: 2,
   versions: [1, 9],
@@ -71,12 +74,12 @@ async function placeOf(
   if (timestamp === LATEST) {
     return { offset: (await broker.offsets(name))[isCommitted ? "stable" : "next"] };
   }
-  // Without the leader: so a consumer can read what there is, when most nodes are down.
+  // This needs no leader, so a consumer can read existing data while a majority of the nodes is down.
   if (timestamp === EARLIEST) return { offset: await broker.firstOffset(name) };
   if (timestamp === EARLIEST_LOCAL) return { offset: (await broker.tierOffsets(name)).firstLocal };
   if (timestamp === LATEST_TIERED) return { offset: (await broker.tierOffsets(name)).lastStored };
   if (timestamp < LATEST_TIERED) {
-    throw new KafkaError("UNSUPPORTED_VERSION", `there is no special time ${timestamp}`);
+    throw new KafkaError("UNSUPPORTED_VERSION", `unsupported sentinel timestamp ${timestamp}`);
   }
   const time = timestamp === LARGEST_TIMESTAMP ? "largest" : timestamp;
   const found = await broker.offsetAt(name, time);

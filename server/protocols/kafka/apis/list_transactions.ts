@@ -1,5 +1,5 @@
 /**
- * ListTransactions. Tools ask all nodes, and put the answers together.
+ * ListTransactions: lists transactional ids. Tools query all nodes and merge the responses.
  *
  * @module
  */
@@ -8,10 +8,10 @@ import { compilePattern } from "../../../features/groups/mod.ts";
 import { api, askAll, outcomeOf } from "./api.ts";
 import { STATE_NAMES } from "./describe_transactions.ts";
 
-/** Kafka's states that no id has here. */
+/** Kafka transaction states that Walrus never uses. */
 const OTHER_STATES = ["Dead", "PrepareEpochFence"];
 
-/** Version 1: only transactions that began so long ago. 2: only ids that match a regular expression. */
+/** Version 1: duration filter. 2: transactional id pattern. */
 export const listTransactions = api({
   key: 66,
   versions: [0, 2],

@@ -1,5 +1,5 @@
 /**
- * Metadata: which nodes and topics there are, and who leads what. A topic that doesn't exist is created, if the client and
+ * Metadata: returns the brokers, topics and partition leaders. It auto-creates unknown topics if both the client and
  * the node allow it.
  *
  * @module
@@ -27,7 +27,7 @@ import {
   isKafkaTopicName,
 } from "./names.ts";
 
-/** Topics that one request creates. Clients ask for the others again, as for any that they miss. */
+/** Maximum number of topics that one request auto-creates. The others are reported as unknown, so clients retry. */
 export const CREATED_MAX = 1000;
 
 const TOPIC = {
@@ -48,16 +48,16 @@ const TOPIC = {
 } as const;
 type TopicResult = Encodable<typeof TOPIC>;
 
-/** A topic that a client names by its name or its id. */
+/** A topic in a request, identified by name or id. */
 interface RequestedTopic {
   readonly name: string | null;
   readonly topicId: string;
 }
 
 /**
- * Version 1: racks, the controller; no topics means none, and null all. 2: the cluster's id. 3: throttle time. 4: topics
- * are created only if the client wants it. 5: offline replicas. 7: leader epochs. 8: what the client may do.
- * 10: topics have ids. 12: they can be asked for by id.
+ * Version 1: racks and controller id; an empty topic list selects none, and null selects all. 2: cluster id.
+ * 3: throttle time. 4: `allowAutoTopicCreation`. 5: offline replicas. 7: leader epochs. 8: authorized operations.
+ * 10: topic ids. 12: lookup by topic id.
  */
 export const metadata = api({
   key: 3,
@@ -106,7 +106,7 @@ export const metadata = api({
       (topic) => hasId(topic) ? topic.topicId : topic.name ?? "",
       (topic) => resultFor(broker, topic, mayCreate),
     );
-  // After the topics: a new one may be on a node that was not known before.
+  // List the brokers after the topics, because a new topic may be on a node that has just become known.
   return {
     ...clusterFields(call),
     topics: wants.includeTopicAuthorizedOperations
@@ -120,38 +120,38 @@ export const metadata = api({
 });
 
 /**
- * What a client gets that must log in. Usually it has no settings for that, and somebody will read its log. Most clients
- * only say "disconnected" after a closed connection. So topics are refused by name.
+ * Builds the response for an unauthenticated client, which usually lacks a SASL configuration. It returns an error for
+ * each topic, because most clients would log a closed connection only as "disconnected".
  */
 function rejectTopics(
   topics: readonly RequestedTopic[] | null,
   { listener, parts: { self } }: Call,
 ) {
-  // Clients would take an empty list of all topics for the truth.
+  // Clients would interpret an empty list as a cluster without topics.
   if (topics === null) {
-    throw new DisconnectError("it lists the topics, and hasn't logged in: set its SASL user");
+    throw new DisconnectError("unauthenticated request for all topics: configure SASL");
   }
   return {
-    // Without any node, clients would ask again and not look at the topics.
+    // Without a broker in the response, clients would retry and ignore the topic errors.
     brokers: [{ nodeId: self.nodeId, ...self.addresses[listener]! }],
     topics: topics.map(({ name, topicId }) => ({
       name,
       topicId,
-      // The one for which all clients stop at once.
+      // All clients treat this code as fatal.
       errorCode: ERROR_CODES.TOPIC_AUTHORIZATION_FAILED,
       partitions: [],
     })),
   };
 }
 
-/** Adds what the client may do with the topic. */
+/** Adds the topic's authorized operations. */
 export function withOperations(topic: TopicResult, call: Call): TopicResult {
   const isAsked = topic.errorCode === ERROR_CODES.NONE;
   const asked = { isAsked, resource: "topic" as const, name: topic.name ?? "" };
   return { ...topic, topicAuthorizedOperations: authorizedOperations(call, asked) };
 }
 
-/** The nodes and the controller. */
+/** Returns the cluster id, the controller and the brokers. */
 export function clusterFields({ broker, listener }: Call): {
   clusterId: string;
   controllerId: number;
@@ -160,13 +160,13 @@ export function clusterFields({ broker, listener }: Call): {
   const { clusterId, controller, nodes } = broker.describeCluster(listener);
   return {
     clusterId,
-    // Any node passes changes on. Without a controller, clients would wait.
+    // Fall back to any node, because all nodes forward admin requests. Without a controller, clients would wait.
     controllerId: controller ?? nodes[0]?.id ?? -1,
     brokers: nodes.map(({ id: nodeId, host, port, zone }) => ({ nodeId, host, port, rack: zone })),
   };
 }
 
-/** Describes one topic, or says why not. */
+/** Returns the metadata or the error code of one topic. */
 export async function resultFor(
   broker: Broker,
   asked: RequestedTopic,
@@ -192,7 +192,7 @@ export async function resultFor(
   }
 }
 
-/** A leader that is decided in a moment is worth the wait: after an error, clients pause for much longer. */
+/** Waits briefly for missing leaders, because a client's backoff after an error is much longer. */
 async function ledResult(broker: Broker, topic: TopicDescription): Promise<TopicResult> {
   const isLedLocally = isInternalTopic(topic.name) ||
     topic.partitions.every(({ leader }) => leader !== null);

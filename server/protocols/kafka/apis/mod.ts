@@ -1,9 +1,9 @@
 /**
- * The APIs that are served, by the names that Kafka gives them. `ApiVersions` tells clients what is here, so what isn't
- * served in full must not be.
+ * The supported Kafka APIs, exported under Kafka's names. ApiVersions advertises every export, so export only APIs that
+ * are fully implemented.
  *
- * To add one, write its file (`api.ts` says what belongs there), and its line here. A test compares the fields with Kafka's
- * own definitions.
+ * To add an API, write its file (see `api.ts`) and export it here. A test compares the fields with Kafka's message
+ * definitions.
  *
  * @module
  */

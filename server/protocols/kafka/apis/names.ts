@@ -1,5 +1,5 @@
 /**
- * Topics and partitions, as Kafka's clients name them.
+ * Maps the topic and partition names of Kafka clients to internal names.
  *
  * @module
  */
@@ -14,28 +14,28 @@ import { INTERNAL_OFFSETS_TOPIC } from "../../../features/groups/offsets/mod.ts"
 import { isInternal, partitionName } from "../../../metadata/mod.ts";
 import type { Broker } from "../../../broker/mod.ts";
 
-/** The id of a topic that is named by its name, or isn't there. */
+/** The zero topic id, for a topic that is identified by name or doesn't exist. */
 export const NO_TOPIC_ID = "00000000-0000-0000-0000-000000000000";
 
 /**
- * Whether a request names a topic by its id. ⛔ Don't look at the name for that: what a client leaves out has its default,
- * and that of a name is null in one API and empty in another.
+ * Whether a request identifies a topic by id. ⛔ Don't test the name instead: an omitted name defaults to null in some
+ * APIs and to an empty string in others.
  */
 export function hasId({ topicId }: { readonly topicId: string }): boolean {
   return topicId !== NO_TOPIC_ID;
 }
 
-/** Whether Kafka clients may use a topic of this name. */
+/** Whether the topic name is valid for Kafka clients. */
 export const isKafkaTopicName = isNameForAll;
 
-/** Describes a topic under the name that Kafka clients use. `null`: there is none. */
+/** Describes a topic by its Kafka name. Returns `null` if it doesn't exist. */
 export async function findTopic(
   broker: Broker,
   name: string,
   options: { create?: boolean } = {},
 ): Promise<TopicDescription | null> {
   if (name !== OFFSETS_TOPIC) return await broker.describeTopic(name, options);
-  // The first search for the coordinator creates it. Burrow ends if it starts before that, and finds no such topic.
+  // The first coordinator lookup creates the offsets topic. Burrow exits if it starts earlier and finds no such topic.
   if (options.create) await broker.groups.coordinator();
   return offsetsTopic(broker)[0] ?? null;
 }
@@ -45,19 +45,19 @@ export function allTopics(broker: Broker): readonly TopicDescription[] {
   return [...broker.describeTopics(), ...offsetsTopic(broker)];
 }
 
-/** The name by which clients know a topic: that of the groups' offsets has another one here. */
+/** Returns a topic's Kafka name, which differs from the internal name for the offsets topic. */
 export function shownName(topic: string): string {
   return isInternal(topic) ? OFFSETS_TOPIC : topic;
 }
 
-/** Whether clients leave the topic out when they consume everything. */
+/** Whether the topic is internal, so that pattern subscriptions exclude it. */
 export function isInternalTopic(name: string): boolean {
   return name === OFFSETS_TOPIC;
 }
 
 /**
- * Clients look for Kafka's topic with the offsets of groups. They are shown the topic that keeps the offsets here, under
- * that name. They can read it (`consumer_offsets.ts`), but not change it.
+ * Describes the internal offsets topic under the name `__consumer_offsets`. Clients can read it
+ * (`consumer_offsets.ts`), but not write to it.
  */
 function offsetsTopic(broker: Broker): TopicDescription[] {
   const topic = broker.describeOffsetsTopic();
@@ -65,8 +65,8 @@ function offsetsTopic(broker: Broker): TopicDescription[] {
 }
 
 /**
- * Returns the partition's name inside the server. ⛔ Every partition that a client names goes through this: otherwise it
- * could write into the cluster's own topics, and reach a partition by another name.
+ * Returns a partition's internal name. ⛔ Every partition in a request must pass through this function. Otherwise a
+ * client could write to internal topics, or reach a partition under an alias.
  *
  * @throws {UnknownTopicError}
  */
@@ -75,17 +75,17 @@ export function partitionOf(topic: string, index: number): string {
   return partitionName(topic, index);
 }
 
-/** Like {@link partitionOf}, for calls that only read. */
+/** Like {@link partitionOf}, but also allows the offsets topic. Use it only for reads. */
 export function readablePartitionOf(topic: string, index: number): string {
   return topic === OFFSETS_TOPIC && index === 0
     ? INTERNAL_OFFSETS_TOPIC
     : partitionOf(topic, index);
 }
 
-/** Partitions with a higher index aren't remembered. */
+/** Maximum number of cached partition names. Higher indexes are not cached. */
 const REMEMBERED_PARTITIONS_MAX = 256;
 
-/** Remembers the partitions of the last topic: a client sends to the same ones again and again. */
+/** Caches the partition names of the most recent topic, because a producer writes to the same ones repeatedly. */
 export class PartitionNames {
   #topic = "";
   readonly #names: string[] = [];
@@ -99,13 +99,13 @@ export class PartitionNames {
   }
 }
 
-/** The name by which clients know the topic with this id. `null`: this node knows none. */
+/** Returns the Kafka name of the topic with this id, or `null` if it is unknown. */
 export async function nameOfId(broker: Broker, topicId: string): Promise<string | null> {
   return await broker.topicName(topicId) ??
     (broker.describeOffsetsTopic()?.topicId === topicId ? OFFSETS_TOPIC : null);
 }
 
-/** Describes the topic with this id. `null`: this node knows none. */
+/** Describes the topic with this id. Returns `null` if it is unknown. */
 export async function findTopicById(
   broker: Broker,
   topicId: string,

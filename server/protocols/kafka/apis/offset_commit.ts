@@ -1,5 +1,5 @@
 /**
- * OffsetCommit: a consumer keeps its places in several partitions.
+ * OffsetCommit: commits a group's offsets.
  *
  * @module
  */
@@ -11,15 +11,15 @@ import { api, codeOf } from "./api.ts";
 import { isKafkaTopicName } from "./names.ts";
 
 /**
- * Offsets that are committed together. ⛔ One request can have 100,000: together they would keep the node busy for
- * seconds, and could be too long for an append.
+ * Maximum number of offsets per commit call. ⛔ A request can have 100,000, which in one call would block the node for
+ * seconds and could exceed the append size limit.
  */
 const COMMIT_BATCH_SIZE = 1000;
 
-/** No partition has this name. */
+/** A name that matches no partition. */
 const NOWHERE = "";
 
-/** Version 3: throttle time. 5: no retention time. 6: the message's leader epoch. 7: static members. 9: members of KIP-848. */
+/** Version 3: throttle time. 5: no retention time. 6: leader epoch. 7: static membership. 9: KIP-848 members. */
 export const offsetCommit = api({
   key: 8,
   versions: [2, 9],
@@ -55,7 +55,7 @@ export const offsetCommit = api({
   return { topics: withCodes(topics, await commitAll(offsetsOf(topics), turns, commit)) };
 });
 
-/** The offsets of a request, in their order. */
+/** Returns the offsets of a request, in request order. */
 export function offsetsOf(
   topics: readonly {
     readonly name: string;
@@ -77,7 +77,7 @@ export function offsetsOf(
   );
 }
 
-/** Calls `commit` for some offsets at a time. Returns an error or `null` for each. */
+/** Commits the offsets in chunks. Returns an error or `null` for each offset. */
 export async function commitAll(
   offsets: readonly OffsetToCommit[],
   turns: Scheduler,
@@ -94,19 +94,19 @@ export async function commitAll(
       errors.push(...await commit(some));
     }
   } catch (error) {
-    // ⛔ The others aren't tried. Each attempt may take seconds: by then the client has given up, and committed later
-    // offsets on another connection. These would count instead.
+    // ⛔ Fail the remaining chunks. Each attempt can take seconds, during which the client may time out and commit
+    // newer offsets on another connection. These stale offsets would overwrite them.
     while (errors.length < offsets.length) errors.push(error);
   }
   return errors;
 }
 
-/** The partition's name inside the server. The cluster's own topics are unknown to clients, like those that don't exist. */
+/** Returns a partition's internal name. Internal topics are treated as unknown topics. */
 export function offsetName(topic: string, index: number): string {
   return isKafkaTopicName(topic) && index >= 0 ? partitionName(topic, index) : NOWHERE;
 }
 
-/** Puts the results for all partitions, in their order, behind the topics' names. */
+/** Groups per-partition results, which are in request order, by topic. */
 export function withCodes(
   topics: readonly {
     readonly name: string;

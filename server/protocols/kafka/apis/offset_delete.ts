@@ -1,5 +1,5 @@
 /**
- * OffsetDelete: forgets offsets of topics that no member subscribes to.
+ * OffsetDelete: deletes a group's offsets for topics that no member subscribes to.
  *
  * @module
  */
@@ -7,7 +7,7 @@
 import { api, outcomeOf } from "./api.ts";
 import { offsetName, withCodes } from "./offset_commit.ts";
 
-/** The only version. */
+/** Only version 0 exists. */
 export const offsetDelete = api({
   key: 47,
   versions: [0, 0],

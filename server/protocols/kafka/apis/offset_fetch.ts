@@ -1,5 +1,5 @@
 /**
- * OffsetFetch: returns committed offsets, as they were committed.
+ * OffsetFetch: returns a group's committed offsets.
  *
  * @module
  */
@@ -29,8 +29,8 @@ const FOUND = [{
 }] as const;
 
 /**
- * Version 2: all topics, and an error for all. 3: throttle time. 5: leader epochs. 7: only what no transaction can change.
- * 8: several groups. 9: members of KIP-848 say who they are.
+ * Version 2: all topics, and a top-level error code. 3: throttle time. 5: leader epochs. 7: `requireStable`.
+ * 8: multiple groups. 9: KIP-848 member id and epoch.
  */
 export const offsetFetch = api({
   key: 9,
@@ -76,7 +76,7 @@ export const offsetFetch = api({
   };
 });
 
-/** `topics` null: all. */
+/** Fetches the offsets of one group. `topics: null` selects all topics. */
 async function fetchGroup(
   { groupId, requireStable, topics: named }: {
     groupId: string;
@@ -102,9 +102,9 @@ async function fetchGroup(
     }));
   try {
     if (member !== null) await broker.groups.mustBeMember(groupId, member);
-    // ⛔ First. A transaction that isn't open any more then has committed its offsets before they are read.
+    // ⛔ Read pending offsets first. A transaction that is no longer pending has then already committed its offsets.
     const pending = new Set(requireStable ? await broker.transactionCalls.pendingOf(groupId) : []);
-    const found = await broker.groups.positionsOf(groupId, names ?? null);
+    const found = await broker.groups.fetchOffsets(groupId, names ?? null);
     const resultOf = (name: string) =>
       pending.has(name) ? new OffsetPendingError(groupId, name) : found.get(name);
     const asked = topics ?? topicsOf(found.keys());
@@ -112,7 +112,7 @@ async function fetchGroup(
   } catch (error) {
     return {
       errorCode: codeOf(error, "positions"),
-      // Version 1 has no other place for it.
+      // Version 1 has no top-level error code.
       topics: version > 1 ? [] : fields(topics ?? [], () => error as Error),
     };
   }
@@ -120,16 +120,16 @@ async function fetchGroup(
 
 function positionFields(found: CommittedGroupOffset | Error | undefined) {
   const isError = found instanceof Error;
-  const { note = null, offset = -1 } = isError ? {} : found ?? {};
+  const { commitMetadata = null, offset = -1 } = isError ? {} : found ?? {};
   return {
     committedOffset: offset,
-    committedLeaderEpoch: note?.leaderEpoch ?? -1,
-    metadata: note?.metadata ?? "",
+    committedLeaderEpoch: commitMetadata?.leaderEpoch ?? -1,
+    metadata: commitMetadata?.metadata ?? "",
     errorCode: isError ? codeOf(found, "positions") : ERROR_CODES.NONE,
   };
 }
 
-/** ⛔ The answer about a partition may be a thousand times longer than the question. */
+/** Deduplicates partitions. ⛔ A partition's result can be a thousand times larger than its entry in the request. */
 export function eachPartitionOnce(topics: RequestedTopics): RequestedTopics {
   const byName = Map.groupBy(topics, ({ name }) => name);
   return Array.from(byName, ([name, each]) => {

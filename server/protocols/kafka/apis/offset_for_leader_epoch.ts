@@ -1,6 +1,6 @@
 /**
- * OffsetForLeaderEpoch: says where leader epochs end. After a change of the leader, consumers find out so whether they
- * have read what is there.
+ * OffsetForLeaderEpoch: returns the end offset of a leader epoch. Consumers use it to detect log truncation after a
+ * leader change.
  *
  * @module
  */
@@ -8,7 +8,7 @@
 import { api, askPartitions, checkEpoch, outcomeOf } from "./api.ts";
 import { readablePartitionOf } from "./names.ts";
 
-/** Version 3: who asks. */
+/** Version 3: replica id. */
 export const offsetForLeaderEpoch = api({
   key: 23,
   versions: [2, 4],

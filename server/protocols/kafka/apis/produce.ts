@@ -28,19 +28,19 @@ import {
 } from "./api.ts";
 import { partitionOf } from "./names.ts";
 
-/** What a batch may be shorter than a request, for the request's other fields, bytes. */
+/** Headroom between the maximum batch size and the frame limit, for the request's other fields, in bytes. */
 const REQUEST_HEAD_BYTES = 64 * 1024;
-/** Partitions of one request that are appended to at the same time. Each costs up to 0.2 ms if it is unknown. */
+/** Maximum number of concurrent appends per request. An unknown partition costs up to 0.2 ms. */
 const PARTITIONS_AT_ONCE = 256;
-/** Versions, see below. */
+/** The versions that introduced TRANSACTION_ABORTABLE and implicit partition registration. */
 const ABORTABLE_SINCE = 11;
 const ADDS_SINCE = 12;
 
 /**
- * Version 5: the first offset that is left. 7: zstd. 8: which records were refused, and why. 11: an error after which a
- * transaction can be aborted. 12: a batch adds its partition to the transaction.
+ * Version 5: log start offset. 7: zstd. 8: record errors and error messages. 11: TRANSACTION_ABORTABLE. 12: a batch
+ * implicitly adds its partition to the transaction.
  *
- * ⛔ Clients are told that it begins with 0 (`frames.ts`).
+ * ⛔ The advertised minimum version is 0 (`frames.ts`).
  */
 export const PRODUCE = {
   key: 0,
@@ -79,14 +79,14 @@ export const PRODUCE = {
 type ProduceRequest = RequestTo<typeof PRODUCE>;
 type ProduceResponse = ResponseOf<typeof PRODUCE>;
 type PartitionData = ProduceRequest["topicData"][number]["partitionData"][number] & {
-  /** The length of a batch that was left out when the request was read (`long_produce.ts`). */
+  /** Size of a batch that was skipped when the request was read (`long_produce.ts`). */
   omittedBytes?: number;
 };
 type PartitionResult = ProduceResponse["responses"][number]["partitionResponses"][number];
 
 /**
- * Appends a batch to each partition. The connection's next request begins when all of these appends have begun, so that
- * requests stay in their order. `null`: the client wants no answer.
+ * Appends a batch to each partition. The connection's next request starts only after all of these appends have started,
+ * which preserves request order. Returns `null` for acks=0.
  */
 export const produce = api(PRODUCE, (request, call) => {
   const { acks, topicData, transactionalId } = request;
@@ -94,7 +94,7 @@ export const produce = api(PRODUCE, (request, call) => {
     ? undefined
     : { transactionalId, mayAdd: call.version >= ADDS_SINCE };
   const shared = { acks, call, write };
-  // Neither the request nor a literal holds the partitions while they wait: see `world/short_lived.ts`.
+  // Keep waiting partitions out of the request and out of array literals. See `world/short_lived.ts`.
   const names = topicData.map(({ name }) => name);
   const topics = topicData.map(({ name, partitionData }) =>
     partitionData.map((data) => new ProducedPartition(name, data, shared))
@@ -110,11 +110,11 @@ export const produce = api(PRODUCE, (request, call) => {
 });
 
 /**
- * Ends the connection of a client that wants no answer: it has no other way to hear that it should look for the topic's
- * leader. Clients do that by themselves, so only other reasons are for the log.
+ * Returns the error that closes the connection after a failed acks=0 request, which is the only way to make the
+ * producer refresh its metadata. Leader changes are routine, so only other errors are logged.
  */
 export function acksZeroError({ errorCode, errorMessage }: PartitionResult): Error {
-  const text = `a message was refused that wanted no answer (acks=0): ${errorMessage}`;
+  const text = `produce request with acks=0 failed: ${errorMessage}`;
   return errorCode === ERROR_CODES.NOT_LEADER_OR_FOLLOWER
     ? new UnavailableError(text)
     : new DisconnectError(text);
@@ -142,14 +142,14 @@ function appendTogether(all: readonly ProducedPartition[]): Promise<void> {
   });
 }
 
-/** What the partitions of a request share. */
+/** Fields that all partitions of a request share. */
 interface SharedFields {
   readonly acks: number;
   readonly call: Call;
   readonly write: TransactionalWrite | undefined;
 }
 
-/** One partition of a request. It is also its part of the response. */
+/** The append to one partition. The same object serves as that partition's entry in the response. */
 class ProducedPartition implements BatchWaiter, PartitionResult {
   readonly index: number;
   errorCode: number = ERROR_CODES.NONE;
@@ -159,7 +159,7 @@ class ProducedPartition implements BatchWaiter, PartitionResult {
   errorMessage: string | null = null;
   readonly #topic: string;
   readonly #shared: SharedFields;
-  /** Only until it is appended. */
+  /** `null` once the append has started. */
   #data: PartitionData | null;
   #onDone!: () => void;
 
@@ -170,7 +170,7 @@ class ProducedPartition implements BatchWaiter, PartitionResult {
     this.#data = data;
   }
 
-  /** The batch is copied before this returns. `onDone` is called once. */
+  /** Starts the append, copying the batch before it returns. Calls `onDone` exactly once. */
   append(onDone: () => void): void {
     const { acks, call, write } = this.#shared;
     const { omittedBytes, records } = this.#data!;
@@ -178,17 +178,17 @@ class ProducedPartition implements BatchWaiter, PartitionResult {
     this.#onDone = onDone;
     try {
       if (acks < -1 || acks > 1) {
-        throw new KafkaError("INVALID_REQUIRED_ACKS", `acks is ${acks}, and not 0, 1 or all`);
+        throw new KafkaError("INVALID_REQUIRED_ACKS", `invalid acks ${acks}: expected 0, 1 or all`);
       }
       if (omittedBytes !== undefined) {
         mustFit(omittedBytes, call.parts);
         call.onSent(call.appends().postpone(partitionOf(this.#topic, this.index)));
-        throw new UnavailableError("the request has no room for this batch: send it again");
+        throw new UnavailableError("batch skipped because the request is too large: retry");
       }
       const batch = records ?? new Uint8Array(0);
       checkBatch(batch, call.parts);
       const appends = call.appends(), partition = partitionOf(this.#topic, this.index);
-      // Now, since the partition is in no cache any more when its answer comes.
+      // Read it now, because the partition's state is no longer in the CPU cache when the append completes.
       this.logStartOffset = appends.startOffset(partition);
       appends.begin(partition, batch, this, write);
     } catch (error) {
@@ -209,7 +209,7 @@ class ProducedPartition implements BatchWaiter, PartitionResult {
   }
 }
 
-/** Older clients take some errors of transactions for fatal ones, or don't know them. */
+/** Maps transaction errors by request version, because older clients don't know some codes or treat them as fatal. */
 function errorFor(error: unknown, version: number): unknown {
   const code = errorCodeOf(error);
   if (code === "transactionEnding" && version < ADDS_SINCE) {
@@ -221,14 +221,14 @@ function errorFor(error: unknown, version: number): unknown {
   return error;
 }
 
-/** Whether everything in the request was appended. */
+/** Whether all batches of the request were appended. */
 export function isStored({ responses }: ProduceResponse): boolean {
   return responses.every(({ partitionResponses }) =>
     partitionResponses.every(({ errorCode }) => errorCode === ERROR_CODES.NONE)
   );
 }
 
-/** What the client is told about a batch that was not appended. */
+/** Returns the partition response for a rejected batch. */
 export function refusal(index: number, error: unknown): PartitionResult {
   const fields = errorFields(error, "produce");
   const isRecord = fields.errorCode === ERROR_CODES.INVALID_RECORD;
@@ -239,7 +239,7 @@ export function refusal(index: number, error: unknown): PartitionResult {
   return { index, ...fields, baseOffset: -1, recordErrors };
 }
 
-/** Refuses a batch that is damaged or too long. */
+/** Rejects a corrupt or oversized batch. */
 export function checkBatch(batch: Uint8Array, parts: KafkaParts): void {
   mustFit(batch.length, parts);
   checkProducedBatch(batch, parts.crc32c);
@@ -248,11 +248,11 @@ export function checkBatch(batch: Uint8Array, parts: KafkaParts): void {
 function mustFit(lengthBytes: number, parts: KafkaParts): void {
   const limitBytes = batchBytesMax(parts);
   if (lengthBytes <= limitBytes) return;
-  const message = `the batch has ${lengthBytes} bytes, and the limit is ${limitBytes}`;
+  const message = `batch of ${lengthBytes} bytes exceeds the limit of ${limitBytes} bytes`;
   throw new KafkaError("MESSAGE_TOO_LARGE", message);
 }
 
-/** Notes which batches are missing in a request, by their lengths in the order of the request. */
+/** Marks the skipped batches of a request. `omittedBytes` has their sizes, in request order. */
 export function recordOmitted(
   { topicData }: ProduceRequest,
   omittedBytes: readonly number[],
@@ -265,7 +265,7 @@ export function recordOmitted(
   }
 }
 
-/** The longest batch, bytes. */
+/** Returns the maximum batch size, in bytes. */
 export function batchBytesMax({ maxFrameBytes }: Pick<KafkaParts, "maxFrameBytes">): number {
   return maxFrameBytes - REQUEST_HEAD_BYTES;
 }

@@ -1,5 +1,5 @@
 /**
- * AlterPartitionReassignments and ListPartitionReassignments (KIP-455): change the nodes of partitions, or a topic's
+ * AlterPartitionReassignments and ListPartitionReassignments (KIP-455): change the replicas of partitions or a topic's
  * replication factor, and report the progress.
  *
  * @module
@@ -19,7 +19,7 @@ import {
 } from "./api.ts";
 import { findTopic } from "./names.ts";
 
-/** Partitions of a topic that get the text of its error. The others get only the code, so the response stays short. */
+/** Maximum number of partitions per topic that get an error message. The others get only the code, to save space. */
 const MESSAGES_MAX = 8;
 
 const TOPIC = {
@@ -30,7 +30,7 @@ const TOPIC = {
   }],
 } as const;
 
-/** The partitions of one topic succeed or fail together. Version 1: the client can forbid another factor. */
+/** Each topic is reassigned atomically. Version 1: `allowReplicationFactorChange`. */
 export const alterPartitionReassignments = api({
   key: 45,
   versions: [0, 1],
@@ -61,7 +61,7 @@ export const alterPartitionReassignments = api({
   }),
 }));
 
-/** ⛔ One entry for each topic. An entry may cost a scan of all partitions, and a request can repeat it 100,000 times. */
+/** Merges duplicate topics. ⛔ Each entry can cost a scan of all partitions, and a request can have 100,000 entries. */
 function mergeByName(topics: readonly Decoded<typeof TOPIC>[]): Decoded<typeof TOPIC>[] {
   return Array.from(Map.groupBy(topics, ({ name }) => name), ([name, entries]) => (
     { name, partitions: entries.flatMap(({ partitions }) => partitions) }
@@ -83,7 +83,7 @@ async function reassign(
       ? new KafkaError("NO_REASSIGNMENT_IN_PROGRESS", `no reassignment of ${name} is in progress`)
       : new KafkaError(
         "INVALID_REQUEST",
-        "a reassignment can't be cancelled: reassign the partitions to their previous replicas",
+        "cancelling a reassignment is not supported: reassign the partitions to their previous replicas",
       );
   }
   const assignments = partitions.map(({ partitionIndex, replicas }) => (
@@ -93,13 +93,13 @@ async function reassign(
   const present = allowReplicationFactorChange ? null : await findTopic(broker, name);
   if (present !== null && present.replicationFactor !== replicationFactor) {
     throw new InvalidReplicationFactorError(
-      `the request forbids to change the replication factor from ${present.replicationFactor} to ${replicationFactor}`,
+      `the request does not allow changing the replication factor from ${present.replicationFactor} to ${replicationFactor}`,
     );
   }
   await broker.reassign(name, { replicationFactor, assignments });
 }
 
-/** Unknown topics and partitions are left out, as in Kafka. */
+/** Unknown topics and partitions are omitted, as in Kafka. */
 export const listPartitionReassignments = api({
   key: 46,
   versions: [0, 0],

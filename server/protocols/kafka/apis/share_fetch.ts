@@ -227,7 +227,7 @@ async function acknowledgeAll(
       throw new KafkaError("INVALID_RECORD_STATE", text);
     }, "read");
   });
-  if (request.shareSessionEpoch === CLOSES) await session.releaseAll({ isOrderly: true });
+  if (request.shareSessionEpoch === CLOSES) await session.releaseAll({ isGraceful: true });
 }
 
 /** A batch has one type for all its offsets, or one for each. @throws {KafkaError} */

@@ -9,7 +9,7 @@ import {
   type DescribedShare,
   GroupError,
   membersReport,
-  membersText,
+  notEmptyMessage,
 } from "../../../features/groups/mod.ts";
 import { GROUP_SETTINGS } from "../../../features/queues/mod.ts";
 import { api, OPERATIONS_UNKNOWN, outcomeOf } from "./api.ts";
@@ -134,5 +134,5 @@ export async function mustFindShareGroup(broker: Broker, groupId: string): Promi
 export async function mustBeEmpty(broker: Broker, groupId: string): Promise<void> {
   const group = await broker.describeGroup(groupId);
   if (group?.kind !== "share") return;
-  throw new GroupError("notEmpty", membersText(membersReport(groupId, group)));
+  throw new GroupError("notEmpty", notEmptyMessage(membersReport(groupId, group)));
 }

@@ -74,13 +74,13 @@ export class ShareSession {
     this.#held.set(topic, (this.#held.get(topic) ?? new Set<number>()).add(index));
   }
 
-  /** Never rejects: what isn't released now is when its lease ends. `isOrderly`: the member has closed it. */
-  async releaseAll({ isOrderly }: { isOrderly: boolean }): Promise<void> {
+  /** Never rejects: what isn't released now is when its lease ends. `isGraceful`: the member has closed it. */
+  async releaseAll({ isGraceful }: { isGraceful: boolean }): Promise<void> {
     const { broker, groupId: queue } = this;
     await Promise.allSettled(
       [...this.#held].flatMap(([topic, indexes]) =>
         [...indexes].map(async (partition) =>
-          await broker.queues.releaseAll({ queue, topic, partition }, this.id, { isOrderly })
+          await broker.queues.releaseAll({ queue, topic, partition }, this.id, { isGraceful })
         )
       ),
     );
@@ -184,10 +184,10 @@ export class ShareSessions {
     this.#all.delete(key);
   }
 
-  /** The connection has ended. `isOrderly`: the node has closed it, so no job has crashed its member. */
-  close({ isOrderly = false } = {}): void {
+  /** The connection has ended. `isGraceful`: the node has closed it, so no job has crashed its member. */
+  close({ isGraceful = false } = {}): void {
     for (const key of [...this.#own]) {
-      this.#all.get(key)!.session.releaseAll({ isOrderly });
+      this.#all.get(key)!.session.releaseAll({ isGraceful });
       this.#remove(key);
     }
   }

@@ -1,0 +1,125 @@
+/**
+ * Adds backup and tiered storage to a node. ⛔ Every node loads this file, but only a node with a bucket may load
+ * `mod.ts`. Import only types from it.
+ *
+ * @module
+ */
+
+import type { ObjectStore } from "../../../world/mod.ts";
+import { RejectedError } from "../../common/mod.ts";
+import { isOffloaded } from "../../metadata/mod.ts";
+import type { BaseContext, Feature, NodeContext } from "../contract/mod.ts";
+import { serveBackup } from "./backup_calls.ts";
+import type * as Code from "./mod.ts";
+import { moveBackup, type MovedBackup } from "./move_backup.ts";
+
+/** The lazily loaded code of this feature. */
+export type BucketCode = typeof Code;
+
+/** The part of a node's environment that concerns the bucket. */
+export interface BucketWorld {
+  /** The backup module, preloaded because a simulation can't await an import. By default it loads on demand. */
+  bucketCode?: BucketCode;
+  /** The object store for `config.bucket`. Default: none. */
+  objectStore?: ObjectStore;
+  /** Builds backup objects on the object store's thread. By default the node's thread builds them. */
+  buildObject?: Code.ObjectBuilder;
+  /** Computes the SHA-256 of blocks that are read from the bucket. By default the node's thread computes it. */
+  sha256?: Code.ObjectSource["sha256"];
+}
+
+/** An open bucket. Replication reads offloaded segments through `reads`, so it is opened before the features. */
+export interface Bucket {
+  readonly code: BucketCode;
+  readonly guard: Code.BucketGuard;
+  readonly objects: Pick<Code.ObjectSource, "crc32c" | "sha256"> & { store: ObjectStore };
+  readonly buildObject: Code.ObjectBuilder;
+  readonly reads: ReturnType<BucketCode["bucketReadsOf"]>;
+}
+
+/** The backup feature. Without a bucket, `report` returns `null`, and `forCompaction` is `null`. */
+export interface BackupFeature extends Feature<{ moveBackup(): Promise<MovedBackup> }> {
+  readonly report: () => (Code.BucketHealth & Code.BackupStatus) | null;
+  readonly forCompaction: { everyMs: number; upload: Code.Backup["uploadNewLog"] } | null;
+  /** Whether a log must be retained because a backup cycle may still upload it. */
+  readonly isDeleteDeferred: (name: string) => boolean;
+}
+
+/** Loads the rest of this folder. */
+export async function loadBucketCode(world: BucketWorld): Promise<BucketCode> {
+  return world.bucketCode ?? await import("./mod.ts");
+}
+
+/** Opens `world.objectStore`, which must be set. */
+export function openBucket(
+  context: BaseContext,
+  { code, world }: { code: BucketCode; world: BucketWorld },
+): Bucket {
+  const { cache, clock, config, crc32c, jobs, metadata, store: { readFile } } = context;
+  const store = world.objectStore!;
+  const guard = new code.BucketGuard({ ...context, store, everyMs: config.bucket!.everyMs });
+  const objects = { store: guard.store, crc32c, sha256: world.sha256 };
+  const reads = code.bucketReadsOf({
+    ...objects,
+    metadata: () => metadata.state,
+    clock,
+    cache,
+    outcomes: new code.FailedReads(jobs),
+  });
+  const build = world.buildObject ?? code.objectBuilderOf({ ...objects, store, readFile, clock });
+  return { code, guard, objects, reads, buildObject: guard.guarded(build) };
+}
+
+/** Creates the backup and tiered storage of a node. */
+export function backupFeature(context: NodeContext, bucket: Bucket | undefined): BackupFeature {
+  if (bucket === undefined) return withoutBucket(context);
+  const { config } = context, { buildObject, code, guard, objects } = bucket;
+  const backup = new code.Backup({
+    ...context,
+    ...objects,
+    config: config.bucket!,
+    bounds: config.bounds?.bucket,
+    logs: context.store,
+    buildObject,
+    recheckBucket: () => guard.recheck(),
+    unseenNodes: () => guard.health.unseenNodes,
+  });
+  const tiers = new code.Tiers({
+    ...context,
+    ...objects,
+    digest: context.link.digest,
+    bounds: { ...code.BUCKET_BOUNDS, ...config.bounds?.bucket },
+    sharingProblem: () => guard.notSharedReason,
+    everyMs: config.monitorCheckMs,
+  });
+  return {
+    calls: { moveBackup: () => moveBackup(context) },
+    endpoints: [backup.endpoints],
+    metrics: [...guard.metrics, ...backup.metrics],
+    start: () => [guard, backup, tiers].forEach((component) => component.start()),
+    metadataChanged(change) {
+      if (change === null || change.kind === "node") guard.nodesChanged();
+    },
+    stop: () => [guard, backup, tiers].forEach((component) => component.stop()),
+    report: () => ({ ...guard.health, ...backup.status }),
+    forCompaction: { everyMs: config.bucket!.everyMs, upload: (log) => backup.uploadNewLog(log) },
+    isDeleteDeferred: (name) => backup.isDeleteDeferred(name),
+  };
+}
+
+function withoutBucket(context: NodeContext): BackupFeature {
+  const reason = "backup is not configured on this node: start the nodes with --bucket";
+  return {
+    calls: { moveBackup: () => Promise.reject(new RejectedError(reason)) },
+    endpoints: [serveBackup(context, null)],
+    metrics: [],
+    onRegistered() {
+      const partitions = context.metadata.state.partitions.values();
+      if (!partitions.some(({ segments }) => segments.some(isOffloaded))) return;
+      context.logger.log("error", "some segments are only in a bucket: start with --bucket");
+    },
+    report: () => null,
+    forCompaction: null,
+    isDeleteDeferred: () => false,
+  };
+}

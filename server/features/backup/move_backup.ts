@@ -1,0 +1,35 @@
+/**
+ * Moves the backup to a new prefix in the bucket. An administrator uses this to resolve a conflict between two clusters
+ * with the same id (`claims.ts`).
+ *
+ * @module
+ */
+
+import { backupFolderOf } from "../../metadata/mod.ts";
+import type { BaseContext } from "../contract/mod.ts";
+
+/** The backup prefixes before and after a move. */
+export interface MovedBackup {
+  readonly previousFolder: string;
+  readonly folder: string;
+}
+
+/**
+ * Resolves a conflict by starting a new prefix. Afterwards the backup planner closes the old prefix, so that no cluster
+ * deletes from it, and copies the uploaded segments. This function waits for neither step.
+ *
+ * @throws {RejectedError} if a concurrent request has moved the backup.
+ * @throws {UnavailableError | OutcomeUnknownError} without a majority.
+ */
+export async function moveBackup(
+  { clusterId, logger, metadata, random }: BaseContext,
+): Promise<MovedBackup> {
+  await metadata.refresh();
+  const previousFolder = backupFolderOf(metadata.state, clusterId);
+  // The suffix is random because a clone of this cluster may move its backup too.
+  const newSuffix = `.${random.uuid().slice(-12)}`, folder = clusterId + newSuffix;
+  const { suffix } = metadata.state.backup;
+  await metadata.propose({ kind: "moveBackup", suffix, newSuffix });
+  logger.log("info", "moved the backup to a new prefix", { previousFolder, folder });
+  return { previousFolder, folder };
+}

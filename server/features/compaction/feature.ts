@@ -1,0 +1,88 @@
+/**
+ * Adds log compaction to a node.
+ *
+ * @module
+ */
+
+import { NODE_SETTINGS } from "../../common/mod.ts";
+import type { Feature, NodeContext } from "../contract/mod.ts";
+import { INTERNAL_OFFSETS_TOPIC } from "../groups/offsets/mod.ts";
+import { Cleaner, type CleanerThread } from "./cleaner.ts";
+import {
+  type CompactionReport,
+  Compactor,
+  type CompactorParts,
+  mustHaveSpaceToCompact,
+} from "./compactor.ts";
+
+/** The compaction feature. */
+export interface CompactionFeature extends Feature {
+  readonly report: () => CompactionReport;
+  /** Rejects if the local disk has too little free space to compact the partition. */
+  readonly mustHaveCapacity: (partition: string) => Promise<void>;
+}
+
+/** Creates two compactors: one for the offsets topic, and one for all other topics. */
+export function compactionFeature(
+  context: NodeContext,
+  { backup, queues, startCleaner = () => new Cleaner() }:
+    & Pick<CompactorParts, "backup" | "queues">
+    & { startCleaner: (() => CleanerThread) | undefined },
+): CompactionFeature {
+  const { config, measure, memory, metadata, nodeId, settings } = context;
+  const mustHaveCapacity = async (partition: string) => {
+    const freeBytes = (await measure())?.freeBytes ?? Infinity;
+    mustHaveSpaceToCompact(partition, { nodeId, freeBytes });
+  };
+  const parts = {
+    ...context,
+    queues,
+    startCleaner,
+    mustHaveCapacity,
+    segmentBytes: config.maxSegmentBytes,
+    everyMs: config.monitorCheckMs,
+    keyBytesMax: config.bounds?.keyBytes ?? memory.bytesOf("compaction"),
+  };
+  const topics = new Compactor({
+    ...parts,
+    jobName: "compaction",
+    partitions: () =>
+      metadata.state.partitions.keys().filter((name) => name !== INTERNAL_OFFSETS_TOPIC),
+    backup,
+    get bytesPerSecond() {
+      return settings.get("compactionBytesPerSecond");
+    },
+  });
+  // Neither a setting nor a bucket outage may block this one: each new coordinator would have more to load.
+  const offsets = new Compactor({
+    ...parts,
+    jobName: "offset-compaction",
+    partitions: () => [INTERNAL_OFFSETS_TOPIC],
+    backup: null,
+    bytesPerSecond: NODE_SETTINGS.compactionBytesPerSecond.default,
+  });
+  return {
+    calls: {},
+    endpoints: [],
+    metrics: topics.metrics,
+    start() {
+      topics.start();
+      // This one starts only when the offsets topic exists, so an idle node has no timer for it.
+      offsets.partitionChanged(INTERNAL_OFFSETS_TOPIC);
+    },
+    metadataChanged(change) {
+      if (change !== null && change.kind !== "partition") return;
+      const partition = change?.partition ?? INTERNAL_OFFSETS_TOPIC;
+      (partition === INTERNAL_OFFSETS_TOPIC ? offsets : topics).partitionChanged(partition);
+    },
+    stop() {
+      topics.stop();
+      offsets.stop();
+    },
+    report() {
+      const { report } = topics;
+      return { ...report, waiting: [...offsets.report.waiting, ...report.waiting] };
+    },
+    mustHaveCapacity,
+  };
+}

@@ -1,0 +1,62 @@
+/**
+ * The features that are built on partitions: consumer groups, transactions, queues, backup and compaction. Each is a
+ * folder whose `feature.ts` exports a factory. It takes the {@link NodeContext} and returns a {@link Feature}.
+ *
+ * Uses cluster, partitions, replication and metadata.
+ *
+ * @module
+ */
+
+import { type BackupFeature, backupFeature, type Bucket } from "./backup/feature.ts";
+import { type CompactionFeature, compactionFeature } from "./compaction/feature.ts";
+import { Tables } from "./compaction/key_lookup/mod.ts";
+import type { CleanerThread } from "./compaction/mod.ts";
+import type { Feature, NodeComponents, NodeContext } from "./contract/mod.ts";
+import { type GroupsFeature, groupsFeature } from "./groups/feature.ts";
+import { type QueuesFeature, queuesFeature } from "./queues/feature.ts";
+import { type TransactionsFeature, transactionsFeature } from "./transactions/feature.ts";
+
+export type { Feature, NodeComponents, NodeContext };
+
+/** The features of a node, by name. */
+export type Features = {
+  readonly groups: GroupsFeature;
+  readonly transactions: TransactionsFeature;
+  readonly queues: QueuesFeature;
+  readonly backup: BackupFeature;
+  readonly compaction: CompactionFeature;
+  readonly keyLookup: Feature<{ readonly tables: Tables }>;
+};
+
+/** The calls of all features, as one intersection type. */
+export type FeatureCalls = { [Name in keyof Features]: (calls: Features[Name]["calls"]) => void }[
+  keyof Features
+] extends (calls: infer All) => void ? All
+  : never;
+
+/** Creates all features. A feature may depend on those before it. */
+export function createFeatures(
+  context: NodeContext,
+  { bucket, startCleaner }: {
+    bucket: Bucket | undefined;
+    startCleaner: (() => CleanerThread) | undefined;
+  },
+): Features {
+  const groups = groupsFeature(context);
+  const transactions = transactionsFeature(context, groups);
+  const queues = queuesFeature(context);
+  const backup = backupFeature(context, bucket);
+  const compaction = compactionFeature(context, {
+    queues: queues.leader,
+    backup: backup.forCompaction,
+    startCleaner,
+  });
+  const tables = new Tables({ ...context, keyBytesMax: context.config.bounds?.tableBytes });
+  const keyLookup = { calls: { tables }, endpoints: [], metrics: [] };
+  return { groups, transactions, queues, backup, compaction, keyLookup };
+}
+
+/** Merges the calls of all features into one object. */
+export function callsOf(features: Features): FeatureCalls {
+  return Object.assign({}, ...Object.values(features).map(({ calls }) => calls));
+}

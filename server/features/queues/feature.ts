@@ -1,0 +1,57 @@
+/**
+ * Adds queues to a node.
+ *
+ * @module
+ */
+
+import { GuardedClock } from "../../common/mod.ts";
+import type { Feature, NodeContext } from "../contract/mod.ts";
+import { DelayListCache } from "./delay_list_reader.ts";
+import { ForwardedTakes } from "./forwarded_takes.ts";
+import { LeaderQueues } from "./leader_queues.ts";
+import { MemberIsolation } from "./member_isolation.ts";
+import { PendingMessageMemory } from "./pending_message_memory.ts";
+import { QueueMeter } from "./queue_metrics.ts";
+import { serveQueues } from "./queue_rpc.ts";
+import { Queues } from "./queues.ts";
+
+/** The fraction of the queues' memory share that caches delay lists. Pending messages get the remainder. */
+const DELAY_LIST_FRACTION = 0.125;
+
+/** The queues feature. */
+export interface QueuesFeature extends Feature<{ readonly queues: Queues }> {
+  /** The queues of the partitions that this node leads. */
+  readonly leader: LeaderQueues;
+  readonly report: QueueMeter["now"];
+}
+
+/** Creates the leader side of queues, and the calls that reach it from any node. */
+export function queuesFeature(context: NodeContext): QueuesFeature {
+  const { bugs, clock, config, isLive, logger, memory, metadata, random, routes } = context;
+  const dates = () => clock.currentWallTimes();
+  const guardedClock = new GuardedClock(clock, { bugs, part: "queues", random });
+  const parts = { clock: guardedClock, dates, logger, metadata, routes, random };
+  const bytes = memory.bytesOf("queues");
+  const pendingMessageMemory = new PendingMessageMemory((1 - DELAY_LIST_FRACTION) * bytes);
+  memory.observe("queues", () => pendingMessageMemory.usedBytes);
+  const liveNodes = () => [...metadata.state.nodes.keys()].filter(isLive);
+  const isolation = new MemberIsolation({ clock, routes, liveNodes });
+  const led = new LeaderQueues({
+    ...context,
+    ...parts,
+    lists: new DelayListCache(DELAY_LIST_FRACTION * bytes, config.bounds?.lists),
+    pendingMessageMemory,
+  });
+  const topicOf = (id: number) => metadata.state.queues.byId.get(id)?.topic;
+  const forwarded = new ForwardedTakes({ ...parts, led, topicOf });
+  const meter = new QueueMeter({ clock, metadata, led });
+  return {
+    calls: { queues: new Queues({ ...parts, led, forwarded, isolation, isLive }) },
+    endpoints: [serveQueues({ ...parts, led }), isolation.endpoints, forwarded.endpoints],
+    metrics: meter.metrics,
+    metadataChanged: (change) => led.metadataChanged(change),
+    stop: () => led.stop(),
+    leader: led,
+    report: () => meter.now(),
+  };
+}

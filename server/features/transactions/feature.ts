@@ -1,0 +1,64 @@
+/**
+ * Adds transactions to a node.
+ *
+ * @module
+ */
+
+import { GuardedClock, TransactionalProducerIds } from "../../common/mod.ts";
+import { TransactionRouter } from "../../partitions/mod.ts";
+import type { Feature, NodeContext } from "../contract/mod.ts";
+import type { GroupsFeature } from "../groups/feature.ts";
+import { INTERNAL_OFFSETS_TOPIC } from "../groups/offsets/mod.ts";
+import { OneShotTransactions } from "./one_shot_transactions.ts";
+import { serveTransactions, TransactionCalls } from "./transaction_calls.ts";
+import { TransactionCoordinator } from "./transaction_coordinator.ts";
+
+/** The transactions feature. */
+export type TransactionsFeature = Feature<{
+  readonly transactions: TransactionCoordinator;
+  readonly transactionCalls: TransactionCalls;
+  commitTransaction: OneShotTransactions["commit"];
+}>;
+
+/** Creates the transaction coordinator. It shares the offsets topic with the group coordinator. */
+export function transactionsFeature(
+  context: NodeContext,
+  { calls: { committedOffsets, groups }, register }: GroupsFeature,
+): TransactionsFeature {
+  const { broker, bugs, clock, clusterId, memory, random, routes, settings } = context;
+  const partitions = new TransactionRouter(routes);
+  const timeoutMsMax = () => settings.get("transactionTimeoutMsMax");
+  const coordinator = new TransactionCoordinator({
+    ...context,
+    clock: new GuardedClock(clock, { bugs, part: "transactions", random }),
+    committedOffsets,
+    groups,
+    partitions,
+    memoryBytesMax: memory.bytesOf("transactionalIds"),
+    producerIds: new TransactionalProducerIds(clusterId, random),
+    timeoutMsMax,
+  });
+  const calls = new TransactionCalls({ coordinator, partitions, register, routes });
+  const oneShot = new OneShotTransactions({
+    ...context,
+    calls,
+    timeoutMsMax,
+    append: (partition, batch, write) => broker().openAppends().append(partition, batch, write),
+    endOf: async (partition, topicId) => (await broker().offsets(partition, topicId)).next,
+  });
+  return {
+    calls: {
+      transactions: coordinator,
+      transactionCalls: calls,
+      commitTransaction: (transaction) => oneShot.commit(transaction),
+    },
+    endpoints: [serveTransactions(coordinator)],
+    metrics: coordinator.metrics,
+    metadataChanged(change) {
+      const isOffsets = change?.kind === "partition" && change.partition === INTERNAL_OFFSETS_TOPIC;
+      if (change === null || isOffsets) coordinator.check();
+    },
+    expire: () => coordinator.expire(),
+    stop: () => coordinator.stop(),
+  };
+}
