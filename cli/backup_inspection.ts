@@ -121,7 +121,9 @@ export function dumpBackup(
     });
     buffered.flush();
     const losses = lossesOf(plan, holes);
-    if (unreadable > 0) losses.push(`${unreadable} more are in batches that can't be decompressed\n`);
+    if (unreadable > 0) {
+      losses.push(`${unreadable} more are in batches that can't be decompressed\n`);
+    }
     const summary = `${count} messages as of ${isoText(plan.restorePoint.timeMs)}\n`;
     output.error([summary, ...notesOf(plan), ...losses].join(""));
     return losses.length > 0 ? EXIT.failure : count === 0 ? EXIT.empty : EXIT.ok;

@@ -151,7 +151,8 @@ class BucketChecks {
     }
     return {
       text: "the object store ignores If-None-Match and overwrites the object",
-      advice: "Set WALRUS_S3_CONDITIONAL_WRITES=off, so that Walrus checks with HEAD before it creates an object",
+      advice:
+        "Set WALRUS_S3_CONDITIONAL_WRITES=off, so that Walrus checks with HEAD before it creates an object",
     };
   }
 
@@ -163,14 +164,17 @@ class BucketChecks {
     const modifiedMs = head?.modifiedMs ?? NaN;
     // Bucket garbage collection compares these two times to decide whether an object is old enough to delete.
     if (!(modifiedMs >= beforeMs - SKEW_MS_MAX && modifiedMs <= storeMs + SKEW_MS_MAX)) {
-      const text = "the modification time of a new object differs from the object store's current time";
+      const text =
+        "the modification time of a new object differs from the object store's current time";
       const advice = "Synchronize the clocks of the object store's servers and its proxy";
       throw new ObjectStoreError("unavailable", text, { advice });
     }
     const skewMs = Math.max(storeMs - clock.wallMs(), localMs - storeMs);
     if (skewMs <= SKEW_MS_MAX) return;
     return {
-      text: `the object store's clock differs from the local clock by ${Math.round(skewMs / 1000)} s`,
+      text: `the object store's clock differs from the local clock by ${
+        Math.round(skewMs / 1000)
+      } s`,
       advice: "Synchronize both clocks. Restore points use the object store's time",
     };
   }
@@ -183,7 +187,10 @@ class BucketChecks {
       this.#mayDelete = false;
       if (!isObjectStoreError(error, "denied")) throw error;
       const { advice, message } = error as ObjectStoreError;
-      return { text: `objects can't be deleted, so the bucket will grow without limit: ${message}`, advice };
+      return {
+        text: `objects can't be deleted, so the bucket will grow without limit: ${message}`,
+        advice,
+      };
     }
     expect(await this.#store.head(name) === null, "the object still exists after it was deleted");
     await this.#store.delete(name); // deletion must be idempotent
@@ -226,7 +233,9 @@ class BucketChecks {
 
   /** Each object has its own prefix, so both the object listing and the prefix listing need a second page. */
   async #checkPaging(): ReturnType<Check> {
-    if (!this.#mayDelete) return { text: "skipped, because the 1,001 test objects could not be deleted" };
+    if (!this.#mayDelete) {
+      return { text: "skipped, because the 1,001 test objects could not be deleted" };
+    }
     const store = this.#store, prefix = this.#nameOf("pages/");
     const folders = Array.from({ length: PAGE_OBJECTS_MAX + 1 }, (_, n) => `${10_000 + n}`);
     await inParallel(folders, (folder) => this.#put(`pages/${folder}/a`, patternOf(1)));

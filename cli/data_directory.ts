@@ -67,10 +67,14 @@ export async function restrictPermissions(dataDir: string, logger: Logger): Prom
     }
   } catch (error) {
     const reason = (error as Error).message;
-    logger.log("warn", "failed to restrict file permissions; other local users may be able to read the data", {
-      dataDir,
-      reason,
-    });
+    logger.log(
+      "warn",
+      "failed to restrict file permissions; other local users may be able to read the data",
+      {
+        dataDir,
+        reason,
+      },
+    );
   }
   if (files > 0) {
     const text = "data files were readable by other local users; restricted them to their owner";

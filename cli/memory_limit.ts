@@ -79,7 +79,9 @@ export function chooseMemoryBytes(
       : "lower --memory, or raise the limit";
     logger.log(
       "warn",
-      `memory budget exceeds the process limit of ${mibText(limitBytes)}; the kernel may kill the node: ${advice}`,
+      `memory budget exceeds the process limit of ${
+        mibText(limitBytes)
+      }; the kernel may kill the node: ${advice}`,
     );
   }
   return bytes;

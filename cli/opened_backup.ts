@@ -94,7 +94,10 @@ export function notesOf({ cursors, partitions }: RestorePlan): string[] {
   const silent = all.filter(({ status }) => status === "silent");
   const excluded = all.filter(({ info, status }) => status === "excluded" && info.index === 0);
   return [
-    ...few(silent, ({ info }) => `${info.name} was unresponsive at this restore point, so its data is older`),
+    ...few(
+      silent,
+      ({ info }) => `${info.name} was unresponsive at this restore point, so its data is older`,
+    ),
     ...few(excluded, ({ info }) => `${info.name} is empty: it has remote.storage.enable=false`),
   ].map((text) => `NOTE ${text}\n`);
 }

@@ -113,9 +113,15 @@ testCli("walrus cli shows the cluster, and registers topics with settings", asyn
   match((await cli("remove-node", "3")).error, /there is no node 3/);
   match((await cli("remove-node", "1")).error, /last/);
   strictEqual((await cli("register", "t", "--config", "fsync")).code, 2);
-  match((await cli("register", "t", "--config", "fsync=often")).error, /invalid value "often" for fsync/);
+  match(
+    (await cli("register", "t", "--config", "fsync=often")).error,
+    /invalid value "often" for fsync/,
+  );
   strictEqual((await cli("remove-node", "x")).code, 2);
-  match((await cli("new-backup-folder", "--yes")).error, /backup is not configured on this node: .*--bucket/);
+  match(
+    (await cli("new-backup-folder", "--yes")).error,
+    /backup is not configured on this node: .*--bucket/,
+  );
 });
 
 testCli(

@@ -89,7 +89,9 @@ export function makeRestoreCommand(
     .addHelpText("after", HELP);
   return addAccessOptions(command).action(async (flags: RestoreFlags) => {
     if (flags.from === undefined) {
-      throw new UsageError("walrus restore requires --from <url>, the --bucket of the original nodes.");
+      throw new UsageError(
+        "walrus restore requires --from <url>, the --bucket of the original nodes.",
+      );
     }
     if (flags.as !== undefined && flags.topic === undefined) {
       throw new UsageError("--as requires --topic <name>, the topic in the backup.");

@@ -100,7 +100,9 @@ function mustHaveCapacity(
 ): void {
   if (bytes <= room) return;
   throw new FailureError(
-    `The restore needs ${bytesText(bytes)}, but only ${bytesText(room)} is available in ${dataDir}. ` +
+    `The restore needs ${bytesText(bytes)}, but only ${
+      bytesText(room)
+    } is available in ${dataDir}. ` +
       "Use a larger disk, or restore a single topic with --topic <name>.",
   );
 }

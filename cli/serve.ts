@@ -95,7 +95,9 @@ export async function serve(
       .catch((error) => {
         // The caller writes the error to stderr, which may be unmonitored if there is a log file.
         const reason = describeError(error, { withStack: true });
-        if (log.logFile !== null) logger.log("error", "fatal error; the node is exiting", { reason });
+        if (log.logFile !== null) {
+          logger.log("error", "fatal error; the node is exiting", { reason });
+        }
         throw error;
       });
   }
@@ -238,7 +240,9 @@ function ownerToken(dataDir: string, logger: Logger): { localToken?: string } {
     return { localToken: writeOwnerToken(dataDir) };
   } catch (error) {
     const reason = (error as Error).message;
-    logger.log("warn", "failed to write the owner token; walrus cli --data-dir will not work", { reason });
+    logger.log("warn", "failed to write the owner token; walrus cli --data-dir will not work", {
+      reason,
+    });
     return {};
   }
 }

@@ -153,7 +153,11 @@ export function makeServeCommand(): Command {
     .option("--raft-host <host>", "listen address for nodes", host, LOOPBACK)
     .option("--raft-advertise-host <host>", "host advertised to other nodes", host)
     .option("--public-metrics", "serve /metrics without authentication")
-    .option("--trusted-proxy <addresses>", "proxies trusted to forward client addresses", trustedProxies)
+    .option(
+      "--trusted-proxy <addresses>",
+      "proxies trusted to forward client addresses",
+      trustedProxies,
+    )
     .option("--tls-cert <path>", "enable TLS with this certificate")
     .option("--tls-key <path>", "private key of the certificate")
     .addOption(tlsCaOption("CA that signed the other nodes' certificates"))
@@ -253,7 +257,9 @@ function memorySize(text: string): number {
 /** Parses the name of a failure domain (zone or machine). */
 function domainName(text: string): string {
   if (/^[A-Za-z0-9._-]{1,255}$/.test(text)) return text;
-  throw new InvalidArgumentError("Expected 1 to 255 letters, digits, dots, hyphens or underscores.");
+  throw new InvalidArgumentError(
+    "Expected 1 to 255 letters, digits, dots, hyphens or underscores.",
+  );
 }
 
 /**

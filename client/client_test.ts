@@ -93,8 +93,7 @@ Deno.test("WalrusClient refuses invalid requests without sending them", async ()
   await rejects(client.register("a/b"), InvalidRequestError);
   await rejects(client.put("t", new Uint8Array(95)), /the limit is 100/);
   for (const text of ["\ud83c", "party 🎉".slice(0, 7)]) {
-    const isShown =
-      /A message cannot be encoded as UTF-8: "(party )?\\ud83c" has a lone surrogate/;
+    const isShown = /A message cannot be encoded as UTF-8: "(party )?\\ud83c" has a lone surrogate/;
     await rejects(client.put("t", text), isShown);
     await rejects(client.produce("t", ["good", text]), InvalidRequestError);
     await rejects(client.register(text), InvalidRequestError);

@@ -158,7 +158,9 @@ export class HttpTransport {
       }
       if (!signal?.aborted) this.#nodes.onFailure(node);
       if (outcome.kind === "lost" && !isRepeatable) {
-        throw new OutcomeUnknownError(`${request}: ${outcome.reason} The request may or may not have taken effect.`);
+        throw new OutcomeUnknownError(
+          `${request}: ${outcome.reason} The request may or may not have taken effect.`,
+        );
       }
       signal?.throwIfAborted();
       if (outcome.kind === "unavailable") refusal = new UnavailableError(outcome.reason);

@@ -18,7 +18,10 @@ Deno.test("WalrusClient refuses a value that is no message, and works afterwards
   const client = await bench.connect();
   await bench.run(client.register("t"));
   for (const misfit of PROBLEMS as string[]) {
-    await rejects(client.put("t", misfit), /A message must be a string or a Uint8Array, not .+: serialize/);
+    await rejects(
+      client.put("t", misfit),
+      /A message must be a string or a Uint8Array, not .+: serialize/,
+    );
     await rejects(client.produce("t", ["good", misfit]), InvalidRequestError);
   }
   await bench.run(client.put("t", new TextEncoder().encode("x")));

@@ -204,7 +204,9 @@ export class ConfigHistory {
   /** The configuration that applied at `index`, and all later ones. */
   since(index: number): Configuration[] {
     return this.#configEntries
-      .filter((_, i) => i === this.#configEntries.length - 1 || this.#configEntries[i + 1]!.index > index)
+      .filter((_, i) =>
+        i === this.#configEntries.length - 1 || this.#configEntries[i + 1]!.index > index
+      )
       .map(({ config }) => config);
   }
 
@@ -224,7 +226,9 @@ export class ConfigHistory {
 
   /** Drops all configurations before the one that applied at `index`. */
   onCompact(index: number): void {
-    while (this.#configEntries.length > 1 && this.#configEntries[1]!.index <= index) this.#configEntries.shift();
+    while (this.#configEntries.length > 1 && this.#configEntries[1]!.index <= index) {
+      this.#configEntries.shift();
+    }
   }
 
   onReset(base: ConfigEntry): void {

@@ -30,8 +30,7 @@ export function proposeChange(state: CoreState, change: MembershipChange): Chang
   const isAllowed = !isJoint(state.config) && state.configs.index <= log.committed &&
     log.termAt(log.committed) === state.term;
   if (!isAllowed) {
-    const reason =
-      "a previous membership change or the leader's first entry is not yet committed";
+    const reason = "a previous membership change or the leader's first entry is not yet committed";
     return { ok: false, reason, mayRetry: true };
   }
   for (const id of change.promote ?? []) {
@@ -48,7 +47,8 @@ export function proposeChange(state: CoreState, change: MembershipChange): Chang
   if (typeof next === "string") return { ok: false, reason: next, mayRetry: false };
   // A configuration applies as soon as it is in the log. If a majority of its voters is down, it can never commit and
   // no leader can be elected, so the change cannot be undone.
-  const hasRecentContact = (id: number) => id === state.id || !!state.progress.get(id)?.hasRecentContact;
+  const hasRecentContact = (id: number) =>
+    id === state.id || !!state.progress.get(id)?.hasRecentContact;
   if (isJoint(next) && !hasQuorum(next, hasRecentContact)) {
     const reason = "a quorum of the new configuration is not reachable";
     return { ok: false, reason, mayRetry: true };

@@ -715,7 +715,9 @@ export class RaftNode {
   #fail(error: Error): void {
     if (this.#failure !== null || this.#stopped) return;
     this.#failure = error;
-    this.#options.logger.log("error", "raft: stopped after a fatal error", { error: error.message });
+    this.#options.logger.log("error", "raft: stopped after a fatal error", {
+      error: error.message,
+    });
     this.#shutDown(this.#stoppedError());
     this.#durable.close();
     this.#maybeReport();

@@ -163,7 +163,9 @@ export class RaftLog {
 
   /** Marks all entries up to this location as durable, if the log still contains it. */
   stableTo(location: LogLocation): void {
-    if (this.termAt(location.index) === location.term) this.#stable = Math.max(this.#stable, location.index);
+    if (this.termAt(location.index) === location.term) {
+      this.#stable = Math.max(this.#stable, location.index);
+    }
   }
 
   /**

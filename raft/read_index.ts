@@ -99,8 +99,9 @@ export function confirmReads(state: CoreState): void {
 
 function startRound(state: CoreState): void {
   const { config, id: own, fastestPeers } = state;
-  if (hasQuorum(config, (id) => id === own || fastestPeers.includes(id))) sendRound(state, fastestPeers);
-  else broadcastHeartbeat(state);
+  if (hasQuorum(config, (id) => id === own || fastestPeers.includes(id))) {
+    sendRound(state, fastestPeers);
+  } else broadcastHeartbeat(state);
   // A single voter is its own quorum, so it gets no replies.
   confirmReads(state);
 }

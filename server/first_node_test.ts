@@ -53,7 +53,10 @@ Deno.test("The bootstrap node creates the cluster, but no second one after it lo
   await clock.settle(nodes[0]!.stop());
   // The other nodes use its old address for as long as DNS caches it.
   const again = start("new", configOf(1, "new", { join: null, otherMembers: [n2!, n3!] }));
-  await assert.rejects(clock.settle(again), /registered with a different data directory.*remove-node 1/);
+  await assert.rejects(
+    clock.settle(again),
+    /registered with a different data directory.*remove-node 1/,
+  );
   await clock.settle(Promise.all(nodes.slice(1).map((node) => node.stop())));
 });
 

@@ -9,7 +9,12 @@ import type { RaftNode } from "../raft/mod.ts";
 import { crc32cByTables } from "../storage/mod.ts";
 import { OncePerTurn } from "../world/mod.ts";
 import { type BucketCode, loadBucketCode, openBucket } from "./features/backup/feature.ts";
-import { createFeatures, type Feature, type Features, type NodeComponents } from "./features/mod.ts";
+import {
+  createFeatures,
+  type Feature,
+  type Features,
+  type NodeComponents,
+} from "./features/mod.ts";
 import { membersOf, type Passwords, REQUEST_TIMEOUT_MS } from "./common/mod.ts";
 import {
   type ClusterBroker,

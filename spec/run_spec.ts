@@ -252,7 +252,9 @@ function simulationArgs({ simulation }: Model): string[] {
 /** Parses TLC's output. */
 function parseOutput(output: string): Omit<Outcome, "durationS" | "cpuS"> {
   const violation =
-    /^Error: (?:Invariant|Action property|Temporal property) (\w+) (?:is|was) violated/m.exec(output);
+    /^Error: (?:Invariant|Action property|Temporal property) (\w+) (?:is|was) violated/m.exec(
+      output,
+    );
   const isComplete = output.includes("Model checking completed. No error has been found.");
   const counts = [...output.matchAll(/([\d,]+) states generated.*?, ([\d,]+) distinct states/g)].at(
     -1,

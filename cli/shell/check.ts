@@ -72,9 +72,7 @@ async function checkUntil(
     if (result !== null && result.nodes.length < nodesMin) {
       result.problems.push({
         severity: "error",
-        text: `the cluster has ${
-          counted(result.nodes.length, "node")
-        }, expected ${nodesMin}`,
+        text: `the cluster has ${counted(result.nodes.length, "node")}, expected ${nodesMin}`,
         advice:
           "Start the other nodes with --join. If they are running, check their logs for join errors",
       });

@@ -264,7 +264,10 @@ function trimCommand(parts: ShellParts): Command {
         const before = firstOf(await client.http(`GET ${path}`));
         const query = `before=${offset}${partition === null ? "" : `&partition=${partition}`}`;
         const first = firstOf(await client.http(`DELETE ${path}/messages?${query}`));
-        printOk(parts.output, ` ${first - before} messages deleted: ${name} now starts at offset ${first}`);
+        printOk(
+          parts.output,
+          ` ${first - before} messages deleted: ${name} now starts at offset ${first}`,
+        );
       })
     );
 }
@@ -297,7 +300,8 @@ function newBackupFolderCommand(parts: ShellParts): Command {
   }).option("-y, --yes", "don't prompt for confirmation")
     .action(({ yes }: { yes?: boolean }) =>
       parts.withClient(async (client) => {
-        const question = "Confirm that this is the original cluster. Move its backup to a new folder?";
+        const question =
+          "Confirm that this is the original cluster. Move its backup to a new folder?";
         await mustConfirm(parts, { question, refusal: "Nothing was changed.", yes });
         const moved = await client.http<BackupFolder>("POST /v1/backup/folders");
         printOk(
@@ -321,7 +325,10 @@ function removeNodeCommand(parts: ShellParts): Command {
       parts.withClient(async (client) => {
         await client.http(`DELETE /v1/nodes/${id}?acceptLoss=${flags.acceptLoss === true}`);
         const nodes = `${parts.prefix}nodes`;
-        printOk(parts.output, ` node ${id} will be removed after its replicas have moved: see ${nodes}`);
+        printOk(
+          parts.output,
+          ` node ${id} will be removed after its replicas have moved: see ${nodes}`,
+        );
         parts.output.out(SECRETS_OF_REMOVED_NODE);
       })
     );

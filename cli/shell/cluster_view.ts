@@ -55,7 +55,9 @@ export function nodesTable(
     ...change === null ? [] : countsOf(node, change),
   ]);
   const counts = change === null ? [] : ["appends/s", "p99 ms", "lag"];
-  const lines = alignedTable([...head, ...counts], rows, { right: ["leaders", "replicas", ...counts] });
+  const lines = alignedTable([...head, ...counts], rows, {
+    right: ["leaders", "replicas", ...counts],
+  });
   return lines.map((line, i) => nodes[i - 1]?.isLive === false ? paint("red", line) : line);
 }
 

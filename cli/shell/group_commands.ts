@@ -94,7 +94,8 @@ function resetCommand(parts: ShellParts): Command {
   return shellCommand(parts, {
     name: "reset",
     summary: "Reset the offsets of an inactive group.",
-    note: `The target is beginning, end, an offset (for one partition), or a time:\n${TIME_FORMS}.\n` +
+    note:
+      `The target is beginning, end, an offset (for one partition), or a time:\n${TIME_FORMS}.\n` +
       "A time selects the first message with that timestamp or a later one.",
     examples: [
       "groups reset billing orders --to 2h --dry-run",

@@ -104,7 +104,9 @@ function failureOf(
   const { unit, sent, acknowledged, refused, unknown } = rest;
   // Client errors end with a period, but server errors don't.
   const why = /[.!?]$/.test(error.message) ? error.message : `${error.message}.`;
-  const unsure = unknown === null ? "" : ` The unacknowledged ones may or may not have been written.`;
+  const unsure = unknown === null
+    ? ""
+    : ` The unacknowledged ones may or may not have been written.`;
   // Messages after the first failed one may still be acknowledged, so list the failed ones.
   const which = refused.length > 1 ? `: ${rangesOf(refused)}` : "";
   return new FailureError(

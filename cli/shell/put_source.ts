@@ -64,7 +64,9 @@ export function sourceOf(
   }
   const path = flags.file ?? STANDARD_INPUT;
   if (path === STANDARD_INPUT && standardInput === null) {
-    throw new UsageError("The interactive shell can't read messages from standard input: use --file <path>.");
+    throw new UsageError(
+      "The interactive shell can't read messages from standard input: use --file <path>.",
+    );
   }
   return async () => {
     const stream = path === STANDARD_INPUT ? standardInput!() : await openFile(path);

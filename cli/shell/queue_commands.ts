@@ -252,7 +252,9 @@ function redriveCommand(parts: ShellParts): Command {
           json,
           table: () => alignedTable(names, [row], { right: names }),
         });
-        if (result.left > 0) parts.warn("Run the command again after workers have reduced the backlog.");
+        if (result.left > 0) {
+          parts.warn("Run the command again after workers have reduced the backlog.");
+        }
       })
     );
 }

@@ -78,5 +78,7 @@ function abortCommand(parts: ShellParts): Command {
 
 function questionOf({ id, openMs, producerId }: Transaction): string {
   const age = counted(Math.round(openMs / 1000), "second");
-  return printableText(`Abort the transaction of ${id ?? producerId}, which has been open for ${age}?`);
+  return printableText(
+    `Abort the transaction of ${id ?? producerId}, which has been open for ${age}?`,
+  );
 }

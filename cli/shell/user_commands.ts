@@ -301,7 +301,9 @@ function mustBeAcls(words: readonly string[]): AclBinding[] {
   const resource = oneOf(RESOURCES, what, "resource");
   if (resource === "cluster" ? name !== "" : name === "") {
     throw new UsageError(
-      resource === "cluster" ? "The cluster resource takes no name." : `A ${resource} resource requires a name.`,
+      resource === "cluster"
+        ? "The cluster resource takes no name."
+        : `A ${resource} resource requires a name.`,
     );
   }
   return operations.split(",").map((word) => (

@@ -154,7 +154,9 @@ export class NodeSettings {
     );
     if (fixed !== undefined) {
       throw new InvalidSettingError(
-        `${fixed.name} cannot be changed at run time: set ${variableOf(fixed)} and restart the node`,
+        `${fixed.name} cannot be changed at run time: set ${
+          variableOf(fixed)
+        } and restart the node`,
       );
     }
     const before = await this.#dynamicValues(node);

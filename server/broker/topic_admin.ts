@@ -420,7 +420,10 @@ export class TopicAdmin {
   }
 }
 
-function partitionCountError({ name, partitions }: TopicInfo, count: number): InvalidPartitionsError {
+function partitionCountError(
+  { name, partitions }: TopicInfo,
+  count: number,
+): InvalidPartitionsError {
   return new InvalidPartitionsError(
     `topic ${name} has ${partitions.length} partitions: the count can only be increased, not set to ${count}`,
   );

@@ -253,7 +253,8 @@ export const NODE_SETTINGS = defineSettings("node", {
     name: "auto.create.topics.enable",
     type: BOOLEAN,
     default: true,
-    description: "Whether to create a topic automatically when a Kafka or HTTP client first uses it.",
+    description:
+      "Whether to create a topic automatically when a Kafka or HTTP client first uses it.",
   },
   numPartitions: {
     name: "num.partitions",
@@ -303,7 +304,8 @@ export const NODE_SETTINGS = defineSettings("node", {
     name: "group.initial.rebalance.delay.ms",
     type: milliseconds(0, INT_MAX),
     default: 3000,
-    description: "Time to wait for more members before a new group's first rebalance. 0 with --dev.",
+    description:
+      "Time to wait for more members before a new group's first rebalance. 0 with --dev.",
   },
   transactionTimeoutMsMax: {
     name: "transaction.max.timeout.ms",
@@ -323,7 +325,8 @@ export const NODE_SETTINGS = defineSettings("node", {
     type: milliseconds(FAILOVER_MS_DEFAULT + 1),
     // Long enough that a restart or an upgrade does not trigger any copying.
     default: 60_000,
-    description: "Time that a node must be unreachable before its replicas are re-created elsewhere.",
+    description:
+      "Time that a node must be unreachable before its replicas are re-created elsewhere.",
     isReadOnly: true,
   },
   balanceAfterMs: {

@@ -134,7 +134,9 @@ export class LoginThrottle {
   }
 
   #failureCostMs({ lastLoginMs }: Attempts): number {
-    return this.#clock.nowMs() - lastLoginMs < KNOWN_FOR_MS ? KNOWN_HOST_FAILURE_COST_MS : FAILURE_COST_MS;
+    return this.#clock.nowMs() - lastLoginMs < KNOWN_FOR_MS
+      ? KNOWN_HOST_FAILURE_COST_MS
+      : FAILURE_COST_MS;
   }
 
   #enqueue(attempts: Attempts, host: string): Promise<void> {

@@ -74,7 +74,9 @@ export class UserQuotas {
 
   /** Charges a throttled user's lookup and its response. The bytes are also charged as received and sent. */
   lookedUp(user: string, bytes: number): void {
-    if (this.waitMs(user) > 0) this.#limitersOf(user)!.lookups.take(bytes, this.#parts.clock.nowMs());
+    if (this.waitMs(user) > 0) {
+      this.#limitersOf(user)!.lookups.take(bytes, this.#parts.clock.nowMs());
+    }
   }
 
   /** Returns the throttle time for the user's next lookup, in milliseconds. It never exceeds that of other requests. */

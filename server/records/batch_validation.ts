@@ -24,7 +24,13 @@ import type { DecompressionBudget } from "./decompression_budget.ts";
 const CHECK_BYTES = 4 * 1024;
 const CODEC_BYTES = 32 * 1024;
 /** Decompression cost per byte, relative to the fastest codec. */
-const RELATIVE_COST: Readonly<Record<Codec, number>> = { none: 1, gzip: 2, snappy: 4, lz4: 4, zstd: 1 };
+const RELATIVE_COST: Readonly<Record<Codec, number>> = {
+  none: 1,
+  gzip: 2,
+  snappy: 4,
+  lz4: 4,
+  zstd: 1,
+};
 
 /** Validates the records of a batch with a valid header. @throws {RecordBatchError} with a non-retriable code. */
 export function mustBeReadable(batch: Uint8Array, decompression: DecompressionBudget): void {
@@ -32,7 +38,8 @@ export function mustBeReadable(batch: Uint8Array, decompression: DecompressionBu
   const bytesMax = codec === "none" ? batch.length : decompressedBytesMax(codec, batch);
   const mayBeTooLarge = codec !== "none" && bytesMax > DECOMPRESSED_BYTES_MAX;
   if (mayBeTooLarge && decompression.isSpent) throw tooLargeError();
-  const costBytes = RELATIVE_COST[codec] * bytesMax + (codec === "none" ? CHECK_BYTES : CODEC_BYTES);
+  const costBytes = RELATIVE_COST[codec] * bytesMax +
+    (codec === "none" ? CHECK_BYTES : CODEC_BYTES);
   if (!mayBeTooLarge && !decompression.mayCheck(costBytes, recordCountOf(batch))) return;
   const startMs = decompression.nowMs();
   let workBytes = 0;

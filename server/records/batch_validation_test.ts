@@ -96,7 +96,8 @@ Deno.test("mustBeReadable() skips most batches under load", () => {
   const clock = new SimClock();
   const decompression = new DecompressionBudget(clock);
   const bad = packed("none", concatBytes([recordsOf(new Uint8Array(100_000)), new Uint8Array(1)]));
-  const refused = () => Array.from({ length: 100 }, () => codeFor(bad, decompression)).filter(Boolean);
+  const refused = () =>
+    Array.from({ length: 100 }, () => codeFor(bad, decompression)).filter(Boolean);
   const { length } = refused();
   assert.ok(length >= 10 && length <= 20, `${length}`);
 });

@@ -96,7 +96,9 @@ export function compressLz4Frame(bytes: Uint8Array): Uint8Array {
   const blocks = Math.ceil(bytes.length / WRITTEN_BLOCK_BYTES);
   const frame = new Uint8Array(HEADER_BYTES + bytes.length + LENGTH_BYTES * (blocks + 1));
   const view = new DataView(frame.buffer);
-  const compressed = new Uint8Array(compressBlockBound(Math.min(bytes.length, WRITTEN_BLOCK_BYTES)));
+  const compressed = new Uint8Array(
+    compressBlockBound(Math.min(bytes.length, WRITTEN_BLOCK_BYTES)),
+  );
   view.setUint32(0, asU32(MAGIC), true);
   frame.set(WRITTEN_HEADER, FLAGS_AT);
   let at = HEADER_BYTES;
@@ -127,7 +129,9 @@ function blocksOf(compressed: Uint8Array): Block[] {
     const isPlain = word >= IS_PLAIN;
     const start = at + LENGTH_BYTES;
     const end = start + (isPlain ? word - IS_PLAIN : word);
-    if (end > compressed.length) throw new MalformedError(`Truncated block: it ends at byte ${end}.`);
+    if (end > compressed.length) {
+      throw new MalformedError(`Truncated block: it ends at byte ${end}.`);
+    }
     if (blocks.length === BLOCKS_MAX) throw new MalformedError(`More than ${BLOCKS_MAX} blocks.`);
     const bytes = compressed.subarray(start, end);
     const most = isPlain ? bytes.length : Math.min(bytes.length * RATIO_MAX, blockBytesMax);

@@ -90,8 +90,7 @@ function sharingProblems(nodes: readonly (BucketReport & { id: number })[]): Clu
   const [{ id, other }] = pairs as [typeof pairs[0]];
   return [{
     severity: "error",
-    text:
-      `${nodes[0]!.url} is not shared: node ${id} cannot see the objects of node ${other}, ` +
+    text: `${nodes[0]!.url} is not shared: node ${id} cannot see the objects of node ${other}, ` +
       "so each location has only part of the backup",
     advice: "Mount the same directory on all nodes, or configure the same S3 endpoint",
   }];

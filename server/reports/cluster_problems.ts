@@ -176,7 +176,8 @@ function exclusionProblems({ count, names }: ClusterView["notBackedUp"]): Cluste
   return [{
     severity: "note",
     text: `excluded from the backup by remote.storage.enable=false: ${names.join(", ")}${more}`,
-    advice: "A restore will not recover their messages. To include them, change the setting to true",
+    advice:
+      "A restore will not recover their messages. To include them, change the setting to true",
   }];
 }
 
@@ -262,7 +263,8 @@ export function tieredStorageProblems({ id, tieredStorage: report }: NodeStatus)
   if (!report.hasBucket && report.offloadedSegments > 0) {
     return [{
       severity: "error",
-      text: `node ${id} has no bucket, and cannot read ${report.offloadedSegments} offloaded segments`,
+      text:
+        `node ${id} has no bucket, and cannot read ${report.offloadedSegments} offloaded segments`,
       advice: "Restart it with --bucket",
     }];
   }
@@ -279,7 +281,8 @@ export function queueProblems({ queues }: NodeStatus): ClusterProblem[] {
       }
       const text =
         `${topic}: queue ${queue} has too many delayed messages, and delivers no newer ones`;
-      const advice = "Delivery resumes when some are acknowledged. Add partitions to raise the limit";
+      const advice =
+        "Delivery resumes when some are acknowledged. Add partitions to raise the limit";
       return isFull ? [{ severity: "note", text, advice }] : [];
     },
   );

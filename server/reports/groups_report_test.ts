@@ -70,7 +70,12 @@ Deno.test("groupsReport() yields periodically, for any number of committed offse
   const all = Array.from({ length: 2000 }, (_, i) => position(`g${i}`, "t", 1));
   const positions = await collectGroupOffsets(all, { maybeYield });
   assert.deepEqual([positions.length, pauses], [2000, 2]);
-  const groups = await groupsReport({ ...view({ ends: { t: 4 } }), positions, members: [], maybeYield });
+  const groups = await groupsReport({
+    ...view({ ends: { t: 4 } }),
+    positions,
+    members: [],
+    maybeYield,
+  });
   // It computes the lag of each offset, and then sorts the offsets of each group.
   assert.deepEqual([groups.length, pauses], [2000, 6]);
 });

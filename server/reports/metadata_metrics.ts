@@ -63,7 +63,8 @@ export function metadataMetrics(state: () => MetadataState, memoryBytes: number)
   }, {
     limit: "queue_partitions",
     what: "partitions of all queues",
-    advice: "At the limit, queue creation fails. Delete unused queues, or increase --memory to 2 GiB",
+    advice:
+      "At the limit, queue creation fails. Delete unused queues, or increase --memory to 2 GiB",
     max: Math.min(QUEUE_PARTITIONS_MAX, affordable),
     use: () => ({ used: state().queues.partitionCount }),
   }, {

@@ -32,7 +32,8 @@ export function storageFailureOf(
   return {
     severity: "error",
     text: `storage has failed on the queried node ${id}: ${failure}`,
-    advice: (nodeCount > 1 ? "It is disconnected: query another node for the cluster status. " : "") +
+    advice:
+      (nodeCount > 1 ? "It is disconnected: query another node for the cluster status. " : "") +
       "Repair its disk, then restart it",
   };
 }

@@ -162,16 +162,21 @@ function problemOf(row: Row): ClusterProblem {
   const groups = [...new Set(waiting.flatMap(({ groups }) => groups ?? []))];
   const readers = waiting.length === 0
     ? ""
-    : `: it blocks read_committed consumers of ${named(waiting.map(({ partition }) => partition))}` +
+    : `: it blocks read_committed consumers of ${
+      named(waiting.map(({ partition }) => partition))
+    }` +
       (groups.length === 0 ? "" : ` (groups: ${named(groups)})`);
   const text = `the transaction ${whose} has been open for ${seconds(openMs)}${readers}`;
   const abort = `walrus cli transactions abort ${producerId}`;
   if (state === "hanging") {
-    const advice = `It is hanging: the coordinator has no record of it, so it never times out. Abort it: ${abort}`;
+    const advice =
+      `It is hanging: the coordinator has no record of it, so it never times out. Abort it: ${abort}`;
     return { severity: "error", text, advice };
   }
   if (state === "open") {
-    const advice = `It times out after ${seconds(timeoutMs!)}. If its producer is down, run: ${abort}`;
+    const advice = `It times out after ${
+      seconds(timeoutMs!)
+    }. If its producer is down, run: ${abort}`;
     return { severity: "note", text, advice };
   }
   const advice = `It is ${state}, and completes when writes to ${named(partitions)} succeed again`;

@@ -114,7 +114,10 @@ Deno.test("RpcDispatcher restricts non-members to join and knownAddresses", () =
   for (const isAuthenticated of [false, true]) {
     assert.deepEqual(allowed({ isAuthenticated, purpose: "visit" }), ["join", "knownAddresses"]);
   }
-  assert.deepEqual(allowed({ isAuthenticated: false, purpose: "stream" }), ["join", "knownAddresses"]);
+  assert.deepEqual(allowed({ isAuthenticated: false, purpose: "stream" }), [
+    "join",
+    "knownAddresses",
+  ]);
 });
 
 Deno.test("No other RPC method allows non-members", () => {

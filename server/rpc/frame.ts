@@ -131,7 +131,9 @@ export class FrameReader {
 
   /** Returns at least one byte of free space for the next read. Invalidates earlier bodies. */
   space(): Uint8Array {
-    if (this.#separateBody !== null) return this.#separateBody.body.subarray(this.#separateBody.arrivedBytes);
+    if (this.#separateBody !== null) {
+      return this.#separateBody.body.subarray(this.#separateBody.arrivedBytes);
+    }
     const capacityBytes = this.#bytes.length;
     if (this.#start === this.#end) {
       const retained = capacityBytes > this.#retainBytes ? this.#retainBytes : capacityBytes;

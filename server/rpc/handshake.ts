@@ -388,12 +388,16 @@ export function acceptHandshake(
         sessionOf(rotating, { generation: key === current ? generation : -1, transcript }),
     };
     const admission = rejectIfMisdirected(hello, self) ?? options.admit(hello, "incoming");
-    if ("reject" in admission) await sendRejection(connection, admission, { hello, key, transcript });
+    if ("reject" in admission) {
+      await sendRejection(connection, admission, { hello, key, transcript });
+    }
     const { claim, nodeId, purpose } = hello;
     const hasPacketMac = !!network.packetMac;
     const opening = { purpose, nonce: NO_NONCE, forNode: nodeId, claim, hasPacketMac };
     const acceptorHello = encodeHello(self, opening);
-    const welcomeProof = key === undefined ? NO_PROOF : prove(key, "welcome", [...transcript, acceptorHello]);
+    const welcomeProof = key === undefined
+      ? NO_PROOF
+      : prove(key, "welcome", [...transcript, acceptorHello]);
     const welcome = new ByteWriter().bytes(welcomeProof).raw(acceptorHello).copy();
     await writeHandshake(connection, FrameKind.welcome, welcome);
     const session = begin(connection, reader, options, {
@@ -418,7 +422,10 @@ function sessionOf(
  * ⛔ An attacker at the address of a node that is down could relay the handshake to another node, and impersonate the
  * initiator there. The initiator therefore signs the id of its target.
  */
-function rejectIfMisdirected({ forNode }: Hello, { nodeId }: NodeIdentity): { reject: string } | null {
+function rejectIfMisdirected(
+  { forNode }: Hello,
+  { nodeId }: NodeIdentity,
+): { reject: string } | null {
   if (forNode === 0 || forNode === nodeId) return null;
   return { reject: `expected node ${forNode} at this address, but found node ${nodeId}` };
 }

@@ -94,7 +94,10 @@ Deno.test("versionRejection() accepts adjacent versions, and advises an upgrade 
   };
   for (const more of [0, 1, -1]) assert.equal(rejectionOf(PROTOCOL_VERSION + more), undefined);
   for (const more of [2, -2]) {
-    assert.match(rejectionOf(PROTOCOL_VERSION + more)!, /versions \d+ and \d+: .* Upgrade the older node/);
+    assert.match(
+      rejectionOf(PROTOCOL_VERSION + more)!,
+      /versions \d+ and \d+: .* Upgrade the older node/,
+    );
   }
 });
 
@@ -105,7 +108,10 @@ Deno.test("encodeRejection() truncates the reason to fit in a handshake frame", 
     assert.equal(decodeRejection(body).code, RejectionCode.removed);
   }));
   const refusal = { reason: "full", code: RejectionCode.otherCluster };
-  assert.deepEqual(decodeRejection(encodeRejection(refusal)), { ...refusal, isAuthenticated: false });
+  assert.deepEqual(decodeRejection(encodeRejection(refusal)), {
+    ...refusal,
+    isAuthenticated: false,
+  });
 });
 
 const timeoutMs = 1000;
@@ -190,7 +196,10 @@ Deno.test("initiateHandshake() suggests that the address may be a client port", 
   const beginning = initiateHandshake(client, { ...shared, purpose: "visit", forNode: 0 });
   const refusal = new TextEncoder().encode("ERR unknown command");
   await server.write(Uint8Array.of(refusal.length, 0, 0, 0, ...refusal));
-  await assert.rejects(world.settle(beginning), /does not use the inter-node protocol.*a client port/);
+  await assert.rejects(
+    world.settle(beginning),
+    /does not use the inter-node protocol.*a client port/,
+  );
   close();
 });
 

@@ -358,7 +358,8 @@ export class RpcConnection {
     const bytes = isLarge ? body.head.length + body.rest.length : body.length;
     if (this.#isClosed || bytes > this.#maxBodyBytes) {
       if (isLarge) body.release();
-      const message = `The response size of ${bytes} bytes exceeds the limit of ${this.#maxBodyBytes}.`;
+      const message =
+        `The response size of ${bytes} bytes exceeds the limit of ${this.#maxBodyBytes}.`;
       return this.#respondError(callId, new RpcRejection(RpcCode.internal, message));
     }
     this.#sentSinceTick = true;

@@ -162,7 +162,9 @@ export class RpcServer {
         ...this.#options,
         admit: (hello, side) => {
           const admission = admit(hello, side);
-          if ("reject" in admission && admission.isFailedLogin) loginThrottle.recordFailure(connection);
+          if ("reject" in admission && admission.isFailedLogin) {
+            loginThrottle.recordFailure(connection);
+          }
           return admission;
         },
         timeoutMs: HANDSHAKE_TIMEOUT_MS,

@@ -221,7 +221,9 @@ Deno.test("RpcServer warns about the connection limit once per minute, even if s
     await world.simClock.runFor(10);
     await connect();
   }
-  const full = lines.filter((line) => line === "too many inter-node connections; closing pending ones");
+  const full = lines.filter((line) =>
+    line === "too many inter-node connections; closing pending ones"
+  );
   assert.equal(full.length, 1);
   close();
 });

@@ -133,24 +133,28 @@ testConnected("RpcServer closes a connection that exceeds the frame size limit",
   await assert.rejects(call(1001), ConnectionLostError);
 });
 
-testConnected("A handler's RpcRejection arrives as RemoteError, whether thrown or rejected", () => ({
-  handler: (_from, method) => {
-    const refusal = new RpcRejection(20 + method, "not the leader", Uint8Array.of(1, 2, 3));
-    if (method === 0) throw refusal;
-    return Promise.reject(refusal);
+testConnected(
+  "A handler's RpcRejection arrives as RemoteError, whether thrown or rejected",
+  () => ({
+    handler: (_from, method) => {
+      const refusal = new RpcRejection(20 + method, "not the leader", Uint8Array.of(1, 2, 3));
+      if (method === 0) throw refusal;
+      return Promise.reject(refusal);
+    },
+  }),
+  async (world, [node, other]) => {
+    for (const method of [0, 1]) {
+      await assert.rejects(world.settle(node.peers.call(2, method, bytesOf(""), soon)), (error) => {
+        assert.ok(error instanceof RemoteError);
+        assert.equal(error.code, 20 + method);
+        assert.equal(error.message, "not the leader");
+        assert.deepEqual([...error.detail], [1, 2, 3]);
+        return true;
+      });
+    }
+    assert.deepEqual(other.failures, []);
   },
-}), async (world, [node, other]) => {
-  for (const method of [0, 1]) {
-    await assert.rejects(world.settle(node.peers.call(2, method, bytesOf(""), soon)), (error) => {
-      assert.ok(error instanceof RemoteError);
-      assert.equal(error.code, 20 + method);
-      assert.equal(error.message, "not the leader");
-      assert.deepEqual([...error.detail], [1, 2, 3]);
-      return true;
-    });
-  }
-  assert.deepEqual(other.failures, []);
-});
+);
 
 testConnected("RpcServer reports a handler's failure to its node and to the caller", () => ({
   handler: () => invariant(false, "planted"),

@@ -186,7 +186,8 @@ export class ColdLogs implements ColdStorage {
     } catch (error) {
       this.thaw(log);
       this.#losses.total++;
-      const text = "failed to load a deleted log; its space is freed when the cold list is rewritten";
+      const text =
+        "failed to load a deleted log; its space is freed when the cold list is rewritten";
       this.#store.logger.log("warn", text, { log: log.name, error: String(error) });
     }
   }

@@ -44,7 +44,9 @@ export function storeFailure(cause: unknown): StoreFailedError {
   const reason = cause instanceof Error ? cause.message : cause;
   const isLost = cause instanceof DiskError && cause.code === "NotFound";
   const advice = isLost ? LOST_FILES_ADVICE : DISK_ADVICE;
-  return new StoreFailedError(`The log store has failed and rejects appends: ${reason} ${advice}`, { cause });
+  return new StoreFailedError(`The log store has failed and rejects appends: ${reason} ${advice}`, {
+    cause,
+  });
 }
 
 /**

@@ -30,7 +30,9 @@ export function mustDifferInName(logs: readonly LogImage[]): void {
       continue;
     }
     throw new ForeignDirectoryError(
-      `The data directory contains two logs named ${JSON.stringify(name)}, which this version of Walrus never creates. ` +
+      `The data directory contains two logs named ${
+        JSON.stringify(name)
+      }, which this version of Walrus never creates. ` +
         `No log was changed. Restore the directory from a replica or a backup; walrus verify lists both logs.`,
     );
   }

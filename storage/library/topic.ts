@@ -108,7 +108,9 @@ export class Topic {
 
   /** Reads acknowledged entries from `offset`, up to `maxBytes`. Returns at least one if any exists, but maybe not all. */
   async readFrom(offset: number, maxBytes: number): Promise<TopicEntry[]> {
-    if (!(maxBytes >= 0)) throw new RangeError(`Invalid maxBytes ${maxBytes}: expected a non-negative number.`);
+    if (!(maxBytes >= 0)) {
+      throw new RangeError(`Invalid maxBytes ${maxBytes}: expected a non-negative number.`);
+    }
     const entries: TopicEntry[] = [];
     if (offset >= this.#readable) return entries;
     const reader = new RecordReader((await this.log.readFromOffset(offset, { maxBytes })).bytes);

@@ -23,10 +23,10 @@ import {
   bodyBytesOf,
   type BufferedRecords,
   type ChunkPool,
+  fetchOffsets,
   NO_PIECES,
   type Piece,
   type PieceOwner,
-  fetchOffsets,
   Staging,
 } from "./staging.ts";
 import type { StoreParts } from "./store_parts.ts";

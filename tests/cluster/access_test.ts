@@ -92,7 +92,10 @@ test("Clients and nodes without the password or TLS are refused with a reason", 
     assert.doesNotMatch(await askOnce(port!, "METRICS"), /\{/, "nothing is answered without TLS");
 
     const strangers = [
-      { WALRUS_PASSWORD_FILE: "", why: /node 4 has none: give both nodes the same --password-file/ },
+      {
+        WALRUS_PASSWORD_FILE: "",
+        why: /node 4 has none: give both nodes the same --password-file/,
+      },
       { WALRUS_TLS_CERT: "", WALRUS_TLS_KEY: "", WALRUS_TLS_CA: "", why: /The peer uses TLS/ },
     ];
     for (const { why, ...without } of strangers) {

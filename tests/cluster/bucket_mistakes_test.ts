@@ -98,7 +98,9 @@ Deno.test("A node with a wrong name, expired objects or a copy of its disk keeps
 
       await step("a directory that doesn't exist, and one that isn't the right one", async () => {
         await restart(`${folder}/typo`);
-        await operator.told(/^warning node 1 cannot access the bucket: directory .*typo does not exist$/m);
+        await operator.told(
+          /^warning node 1 cannot access the bucket: directory .*typo does not exist$/m,
+        );
         await restart(other);
         await operator.told(/cannot access the bucket: .*other is missing the folder/);
         await operator.put(4);
@@ -206,7 +208,9 @@ Deno.test({
     const bucket = { ...SETTINGS, WALRUS_BUCKET: "s3://backups/prod" };
     await withCluster({ ...environment, ...bucket }, async (running) => {
       const operator = operatorOf(running);
-      await operator.told(/node 1 cannot access the bucket: GET s3:\/\/backups\/: 403 AccessDenied/);
+      await operator.told(
+        /node 1 cannot access the bucket: GET s3:\/\/backups\/: 403 AccessDenied/,
+      );
       assert.equal(operator.logged(/the bucket is unusable: .*Allow s3:ListBucket/).length, 1);
       const recover = async () => {
         await operator.put(4);
@@ -236,7 +240,8 @@ Deno.test("walrus restore offers the last complete restore point, if the newest 
         const operator = operatorOf(running);
         await operator.put(1);
         // Until the first restore point, the lag counts from the start of the backup.
-        const hasRestorePoint = async () => (await namesIn(bucket, /\/restore-points\//)).length > 0;
+        const hasRestorePoint = async () =>
+          (await namesIn(bucket, /\/restore-points\//)).length > 0;
         await until("there is a restore point", hasRestorePoint);
         await operator.backedUp();
         before = await namesIn(bucket);

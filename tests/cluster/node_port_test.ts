@@ -128,8 +128,7 @@ Deno.test("Once there are users, no stranger can call a node, members need nothi
     const environment = first!.options.environment!;
     await withExtraNode(running, { nodeId: 4 }, async ({ node, lines }) => {
       node.start();
-      const reason =
-        /waiting to join the cluster.*needs a join token: run walrus join-token/;
+      const reason = /waiting to join the cluster.*needs a join token: run walrus join-token/;
       await until("it is refused", () => lines.some((line) => reason.test(line)));
     });
     const WALRUS_JOIN_TOKEN = await newJoinToken(dataDir);

@@ -52,7 +52,8 @@ Deno.test({
         withBrowser(async (browser) => {
           const page = await browser.open(`http://127.0.0.1:${port}/`);
           await page.getByRole("link", { name: "Cluster" }).click();
-          await page.locator("#main").getByText(/use the bucket: directory .* does not exist/).waitFor();
+          await page.locator("#main").getByText(/use the bucket: directory .* does not exist/)
+            .waitFor();
           await Deno.mkdir(`${folder}/nas`);
           await page.getByText("All is well.").waitFor();
           await page.getByText(/^Backup in file:.*nas: \d+ s behind$/).click();

@@ -529,7 +529,9 @@ Deno.test("Sweep: what has vanished or is archived is uploaded again, or reporte
   await write(14);
   await clock.runFor(2 * SWEEPS.sweepEveryMs);
   for (const harm of [(name: string) => bucket.objects.delete(name), bucket.archive.bind(bucket)]) {
-    for (const part of ["segments/", "tail/", "meta/", "restore-points/"]) names(part).forEach(harm);
+    for (const part of ["segments/", "tail/", "meta/", "restore-points/"]) {
+      names(part).forEach(harm);
+    }
     await clock.runFor(2 * SWEEPS.sweepEveryMs);
     for (const [name, { isArchived }] of bucket.objects) {
       if (isArchived && /\/(restore-points|days)\//.test(name)) bucket.objects.delete(name);

@@ -103,7 +103,12 @@ Deno.test("A late move in a deleted topic doesn't replace the cursor of the next
   await administer((broker) => broker.deleteTopic("t"));
   await cluster.fill();
   await commit(kafka, "billing", 50);
-  const late = { partition: { name: "t", topicEpoch }, groupId: "billing", offset: 7, commitMetadata: null };
+  const late = {
+    partition: { name: "t", topicEpoch },
+    groupId: "billing",
+    offset: 7,
+    commitMetadata: null,
+  };
   const { groups } = machines.find(cluster.isLeader)!.node!.broker as ClusterBroker;
   await clock.settle(groups.commitAsNonMember(null, "billing", [late], ""));
   assert.equal(await kafka.committed("billing", "t"), 50);
@@ -150,7 +155,9 @@ Deno.test("A node that hasn't read cursors for longer than tombstones stay reads
   assert.ok(topic().compaction.tombstones.length > 0);
   await clock.runUntil(() => topic().compaction.tombstones.length === 0, { maxMs: STEP_MS_MAX });
   assert.deepEqual(await committed(asked, "billing", "busy"), [NONE, 1]);
-  assert.deepEqual([...(idle.node!.broker as ClusterBroker).committedOffsets.table.names.keys()], ["busy"]);
+  assert.deepEqual([...(idle.node!.broker as ClusterBroker).committedOffsets.table.names.keys()], [
+    "busy",
+  ]);
   finish();
 });
 

@@ -72,7 +72,10 @@ Deno.test("Compaction waits while most disks have little room, and says so", asy
     for (const machine of withRoom) machine.freeBytes = Infinity;
     await clock.runFor(20_000);
     assert.equal(await read(), "a=1 a=2 a=3 a=4 b=1");
-    assert.match(await problems(), /^t: compaction is blocked: .*disk of node \d has \d+ bytes free/);
+    assert.match(
+      await problems(),
+      /^t: compaction is blocked: .*disk of node \d has \d+ bytes free/,
+    );
   }
   for (const machine of machines) machine.freeBytes = Infinity;
   await clock.runFor(20_000);

@@ -102,7 +102,10 @@ Deno.test("Any node reports groups, and moves and deletes those without members"
   assert.deepEqual(await reset({ offset: 7 }, { partition }), [moved]);
   assert.equal((await groupsOf(groupId))[0]!.lag, 3);
   await assert.rejects(reset({ offset: 7 }), /partition needed/);
-  await assert.rejects(reset({ offset: 11 }, { partition }), /offset 11 is out of range .* 0 to 10/);
+  await assert.rejects(
+    reset({ offset: 11 }, { partition }),
+    /offset 11 is out of range .* 0 to 10/,
+  );
   assert.equal((await reset({ time: 0 }, { partition }))[0]!.to, 0);
   assert.equal((await reset({ time: 99999999999999 }, { partition }))[0]!.to, 10);
   await remove();

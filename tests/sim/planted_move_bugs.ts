@@ -64,9 +64,13 @@ export const PLANTED_MOVE_BUGS: Readonly<Record<string, PlantedBug>> = {
     file: "server/cluster/repair/repair_plan_test.ts",
     filter: "the only one in its zone",
   }, { file: PLAN, from: "topology.keepsSpread(best, { from, to: worst })", to: "true" }),
-  lastReplicaAwaitsZone: bug("V5: a single live replica waits for no zone", repair("unresponsive zone"), {
-    file: PLAN,
-    from: "const WAITING_REPLICAS_MIN = 2;",
-    to: "const WAITING_REPLICAS_MIN = 1;",
-  }),
+  lastReplicaAwaitsZone: bug(
+    "V5: a single live replica waits for no zone",
+    repair("unresponsive zone"),
+    {
+      file: PLAN,
+      from: "const WAITING_REPLICAS_MIN = 2;",
+      to: "const WAITING_REPLICAS_MIN = 1;",
+    },
+  ),
 };

@@ -123,7 +123,8 @@ export const PLANTED_TRANSACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
   offsetsInSecondAppend: tested("T8: a decision and its offsets are one append", {
     name: "has an offset pending",
     file: COORDINATOR,
-    from: "append.commitPending({ partition: { name: partition, topicEpoch }, groupId, ...pending });",
+    from:
+      "append.commitPending({ partition: { name: partition, topicEpoch }, groupId, ...pending });",
     to: `responses.push(() => {
         const later = this.#writer.begin(PREPAID);
         later.commitPending({ partition: { name: partition, topicEpoch }, groupId, ...pending });

@@ -38,7 +38,10 @@ Deno.test("A produced job with an invalid deliver-after is a dead letter, and ca
   await wait(3000);
   const { deadLetters, problem } = await report();
   assert.equal(deadLetters, 1);
-  assert.match(problem!, /message 0\/0 was dead-lettered because its header deliver-after="tomorrow"/);
+  assert.match(
+    problem!,
+    /message 0\/0 was dead-lettered because its header deliver-after="tomorrow"/,
+  );
   await call(({ queues }) => queues.redriveMessages(QUEUE));
   assert.deepEqual(await take("a"), [0]);
   finish();

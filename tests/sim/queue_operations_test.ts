@@ -126,7 +126,13 @@ Deno.test("One dead letter is redriven once, also after a failover and by a late
   await kill(3);
   const { letters: [, { time: _, ...second } = { time: null }], next, topic } = await letters();
   assert.deepEqual([topic, next], ["dlq.t.q", null]);
-  const job = { partition: 0, offset: 1, attempts: 1, reason: "rejected by the worker", preview: "1" };
+  const job = {
+    partition: 0,
+    offset: 1,
+    attempts: 1,
+    reason: "rejected by the worker",
+    preview: "1",
+  };
   assert.deepEqual(second, { deadLetterOffset: 1, ...job });
   assert.equal((await redriveMessages(1)).status, 204);
   assert.deepEqual(await take("b"), [1]);

@@ -190,9 +190,10 @@ export class Workload {
   /** Reports an error response that clients may not get in some scenarios. */
   checkError(request: string, answer: string): void {
     // If a node forwards a request to one that stops, the outcome may be unknown.
-    const isKnown = /node is (starting|stopping|shutting down)|^ERR outcome unknown: .*connection/.test(
-      answer,
-    );
+    const isKnown = /node is (starting|stopping|shutting down)|^ERR outcome unknown: .*connection/
+      .test(
+        answer,
+      );
     if (!answer.startsWith("ERR") || isKnown) return;
     this.#parts.onError(`${request.slice(0, 40)} → ${answer}`);
   }

@@ -118,9 +118,10 @@ export class DirectoryStore implements ObjectStore {
 
   async delete(name: string): Promise<void> {
     const { entry, parts } = splitName(name);
-    await using chain = await this.#withStoreErrors("delete", name, () => this.#openChain(parts)).catch(
-      nullIfMissing,
-    );
+    await using chain = await this.#withStoreErrors("delete", name, () => this.#openChain(parts))
+      .catch(
+        nullIfMissing,
+      );
     if (chain === null) return;
     await this.#withStoreErrors("delete", name, () => Deno.remove(chain.last.pathOf(entry))).catch(
       nullIfMissing,

@@ -132,7 +132,10 @@ Deno.test("admit() trusts nothing in the hello of an unauthenticated node", () =
   }
   // Nor can it make a member appear rolled back by listening at that member's address.
   const result = { ...member, isAuthenticated: false };
-  assert.match(JSON.stringify(admit(node1, result, "outgoing")), /at this address failed to authenticate/);
+  assert.match(
+    JSON.stringify(admit(node1, result, "outgoing")),
+    /at this address failed to authenticate/,
+  );
 });
 
 Deno.test("admit() requires a join token unless the cluster is open", () => {
@@ -140,7 +143,10 @@ Deno.test("admit() requires a join token unless the cluster is open", () => {
   assert.equal(replyTo("nothing", visitor, { isOpen: true }), "ok");
   assert.match(replyTo("nothing", visitor), /^8 this cluster has users.*join-token/);
   assert.match(replyTo("token", visitor), /^8 the join token of node 3 has expired/);
-  assert.match(replyTo("token", visitor, { isOpen: true }), /^8 the join token of node 3 has expired/);
+  assert.match(
+    replyTo("token", visitor, { isOpen: true }),
+    /^8 the join token of node 3 has expired/,
+  );
   assert.equal(replyTo("token", { ...visitor, isAuthenticated: true }), "ok");
   // A token is valid only for joining.
   for (const more of [{ purpose: "stream" }, { clusterId: CLUSTER }] as const) {
@@ -167,7 +173,10 @@ Deno.test("admit() accepts no substitute for the password, and includes advice i
       const response = replyTo(claim, hello, { needsPassword });
       assert.match(response, /^0 the cluster has a password, and node \d has none: give both/);
     }
-    assert.match(replyTo("password", hello, { needsPassword }), /^0 .* has a different one: give both/);
+    assert.match(
+      replyTo("password", hello, { needsPassword }),
+      /^0 .* has a different one: give both/,
+    );
     assert.match(replyTo("password", hello, { isOpen: true }), /^0 .* its peer has none/);
     assert.equal(replyTo("password", { ...hello, isAuthenticated: true }, { needsPassword }), "ok");
   }
@@ -211,7 +220,10 @@ Deno.test("admit() permanently rejects a node that does not support the metadata
   assert.ok("reject" in admission);
   assert.match(admission.reject, /node 2 supports metadata up to .* upgrade node 2$/);
   const inContact = { reason: admission.reject, code: admission.code!, isAuthenticated: true };
-  assert.equal(new RejectionTracker().record(1, inContact, { ...view, isServing: true }), admission.reject);
+  assert.equal(
+    new RejectionTracker().record(1, inContact, { ...view, isServing: true }),
+    admission.reject,
+  );
 });
 
 Deno.test("RejectionTracker.record() treats `alreadyRunning` as final only after a delay", () => {

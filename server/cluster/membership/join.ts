@@ -117,7 +117,9 @@ export async function isClusterAt(
   const { clock, logger, signal } = parts;
   for (let attempt = 0;; attempt++) {
     const results = await Promise.allSettled(addresses.map((one) => isMemberAt(parts, one)));
-    const reported = results.flatMap((result) => result.status === "fulfilled" ? [result.value] : []);
+    const reported = results.flatMap((result) =>
+      result.status === "fulfilled" ? [result.value] : []
+    );
     if (reported.includes(true)) return true;
     if (2 * (reported.length + 1) > addresses.length + 1) return false;
     if (attempt % LOGGED_ATTEMPTS === 0) {

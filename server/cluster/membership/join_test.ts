@@ -195,7 +195,13 @@ Deno.test("logExistingMembership() warns if a node with --join has a cluster of 
 
 Deno.test("join rejects a node that does not support the metadata version", async () => {
   const parts = { metadata: { state: { format: 4 } } } as Parameters<typeof serveJoin>[0];
-  const caller = { nodeId: 5, incarnation: "disk", nodeEpoch: "", isAuthenticated: true, version: 3 };
+  const caller = {
+    nodeId: 5,
+    incarnation: "disk",
+    nodeEpoch: "",
+    isAuthenticated: true,
+    version: 3,
+  };
   await assert.rejects(
     async () => await serveJoin(parts).join!.dispatch(new Uint8Array(0), caller),
     {

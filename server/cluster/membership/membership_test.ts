@@ -74,7 +74,10 @@ Deno.test("Membership upgrades the metadata version despite a dead draining node
   silent.set(3, 60_000);
   await clock.runFor(10_000);
   assert.equal(state.format, NEXT.format);
-  assert.match(lines.join(), /^info upgraded the metadata version; downgrade is no longer possible/);
+  assert.match(
+    lines.join(),
+    /^info upgraded the metadata version; downgrade is no longer possible/,
+  );
   membership.stop();
 });
 
@@ -119,7 +122,11 @@ Deno.test("Membership demotes a voter in a zone with half the votes, unless anot
   silent.clear();
   third.match = 99;
   await clock.runFor(10_000);
-  assert.deepEqual(raft.status.config.voters, [1, 2, 3, 4], "node 3 is in contact but writes nothing");
+  assert.deepEqual(
+    raft.status.config.voters,
+    [1, 2, 3, 4],
+    "node 3 is in contact but writes nothing",
+  );
   third.match = 100;
   await clock.runFor(1000);
   assert.deepEqual(raft.status.config.voters, [1, 2, 3]);

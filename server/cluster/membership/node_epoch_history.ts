@@ -83,7 +83,9 @@ export class NodeEpochHistory {
     if (this.former.confirmed === null || raftLog?.endPosition) return;
     throw new ForeignDirectoryError(
       "the Raft log is missing from the data directory: check that the data files belong to this node.json, " +
-        `and restore the correct files. If that is not possible: ${preserveDirectoryAdvice(nodeId)}`,
+        `and restore the correct files. If that is not possible: ${
+          preserveDirectoryAdvice(nodeId)
+        }`,
     );
   }
 

@@ -114,7 +114,8 @@ export class Repair {
     this.#job = parts.jobs.register({
       name: "repair",
       impact: "missing replicas are not copied, and excess replicas are not deleted",
-      advice: "Repairs are retried automatically. Check for a full disk or a corrupt source replica",
+      advice:
+        "Repairs are retried automatically. Check for a full disk or a corrupt source replica",
       severity: "note",
     });
     this.#removalJob = parts.jobs.register({

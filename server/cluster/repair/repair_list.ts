@@ -157,7 +157,8 @@ export class RepairList {
       return true;
     };
     let checks = 0, needless = 0, blocked = 0;
-    const isOver = () => steps.length >= limit || checks > CHECKS_MAX || blocked > BLOCKED_MAX.inAll;
+    const isOver = () =>
+      steps.length >= limit || checks > CHECKS_MAX || blocked > BLOCKED_MAX.inAll;
     const waiting: [string, Suspects][] = [];
     const targetByFactor = new Map<number, number>();
     for (const [name, suspects] of this.#partitions) {

@@ -220,7 +220,10 @@ export class Backup {
   /** Uploads one object at the planner's request. */
   upload(job: UploadJob): Promise<UploadResult> {
     const max = Math.max(BYTES_PER_SECOND_MAX, 2 * this.#parts.meter.peakBytesPerSecond);
-    const rateLimit = { ...job.rateLimit, bytesPerSecond: Math.min(job.rateLimit.bytesPerSecond, max) };
+    const rateLimit = {
+      ...job.rateLimit,
+      bytesPerSecond: Math.min(job.rateLimit.bytesPerSecond, max),
+    };
     return this.#uploader.upload({ ...job, rateLimit });
   }
 
@@ -268,7 +271,9 @@ export class Backup {
       const { isNetworkIsolated: _, ...status } = planned;
       // A new planner has no status yet, so keep that of the previous one.
       const isNew = status.backupLagMs === null && status.error === null;
-      this.#updateStatus(isNew ? { ...appointment.status, pendingBytes: status.pendingBytes } : status);
+      this.#updateStatus(
+        isNew ? { ...appointment.status, pendingBytes: status.pendingBytes } : status,
+      );
     }
     const isUnshared = responses.some((response) => response?.isUnshared);
     // ⛔ Objects uploaded to a different bucket are missing here. A new planner verifies and repairs the backup.
@@ -300,7 +305,8 @@ export class Backup {
     if (!raft.isLeader && appointment.folder === folder) this.#updateStatus(status);
     this.#wasUnshared = wasUnshared;
     const isUnshared = this.#parts.unseenNodes().length > 0;
-    const isAppointed = planner === nodeId && appointment.folder === folder && !this.#stop.signal.aborted;
+    const isAppointed = planner === nodeId && appointment.folder === folder &&
+      !this.#stop.signal.aborted;
     if (!isAppointed || this.#planning?.tenure !== tenure) this.#endPlanning();
     if (!isAppointed) return { isUnshared, planned: null };
     const planning = this.#planning ??= {

@@ -327,7 +327,9 @@ export class BucketGuard {
       return this.#scheduleCheck(this.#nextBackoffMs());
     }
     this.#failures = 0;
-    this.#scheduleCheck(this.#probedMs + (this.#isProbeDue ? everyMs : PROBE_EVERY_MS) - clock.nowMs());
+    this.#scheduleCheck(
+      this.#probedMs + (this.#isProbeDue ? everyMs : PROBE_EVERY_MS) - clock.nowMs(),
+    );
   }
 
   async #probe(): Promise<void> {

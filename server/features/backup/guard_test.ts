@@ -87,7 +87,10 @@ Deno.test("BucketGuard rejects a bucket that lacks the folder with the cluster's
   const { store } = start(1);
   await clock.runFor(10 * MINUTE_MS);
   assert.equal(lines.length, 1);
-  assert.match(lines[0]!, /is unusable: s3:\/\/simulated is missing the folder c, .*Check the name/);
+  assert.match(
+    lines[0]!,
+    /is unusable: s3:\/\/simulated is missing the folder c, .*Check the name/,
+  );
   // The result must not be "missing" or an empty listing, because no object is known to be lost.
   for (
     const call of [() => store.head("c/a"), () => store.list("c/"), () => store.put("c/a", ONE)]

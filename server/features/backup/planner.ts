@@ -60,7 +60,8 @@ export interface PlannerParts {
 }
 
 /** The result of one cycle's offset survey. */
-interface SurveyResult extends Pick<RestorePoint, "commands" | "indexAfter" | "indexBefore" | "startMs"> {
+interface SurveyResult
+  extends Pick<RestorePoint, "commands" | "indexAfter" | "indexBefore" | "startMs"> {
   readonly snapshot: Snapshot;
   readonly partitions: readonly Surveyed[];
 }
@@ -270,10 +271,11 @@ export class Planner {
     for (const day of (await store.folders(`${folder}/restore-points/`)).reverse()) {
       listed ??= (await listRestorePoints(store, folder, day)).at(-1);
     }
-    const restorePoint = listed && await readRestorePoint(this.#context, listed.name).catch((error) => {
-      const isGone = error.kind === "missing" || error.kind === "archived";
-      if (!isGone && !(error instanceof MalformedError)) throw error;
-    });
+    const restorePoint = listed &&
+      await readRestorePoint(this.#context, listed.name).catch((error) => {
+        const isGone = error.kind === "missing" || error.kind === "archived";
+        if (!isGone && !(error instanceof MalformedError)) throw error;
+      });
     await this.#confirm();
     const isClaimed = await this.#claims.mustOwnFolder();
     if (!restorePoint) return void (this.#newest = null);
@@ -400,7 +402,9 @@ export class Planner {
     }
   }
 
-  async #writeRestorePoint({ snapshot, partitions: surveyed, ...asked }: SurveyResult): Promise<void> {
+  async #writeRestorePoint(
+    { snapshot, partitions: surveyed, ...asked }: SurveyResult,
+  ): Promise<void> {
     const { clock, folder, store, writer } = this.#context;
     const { uploader } = this.#parts;
     // ⛔ M7. Use only the bucket's clock. If it has a resolution of one second, assume the end of that second.

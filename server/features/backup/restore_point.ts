@@ -44,7 +44,7 @@ import {
 } from "../../metadata/mod.ts";
 import { BUCKET_FORMAT, mustKnowFormat, type ObjectSource } from "./data_object.ts";
 import { mustBeValidRestorePoint, mustBeValidState } from "./restore_point_checks.ts";
-import type { SurveyedEnd, IndexedCommand, RestorePoint } from "./restore_point_types.ts";
+import type { IndexedCommand, RestorePoint, SurveyedEnd } from "./restore_point_types.ts";
 import { parseRestorePointName, type RestorePointName, snapshotObjectName } from "./names.ts";
 
 /** Size limit for a restore point, in bytes. It contains up to 16 MiB of commands, plus partition and tail names. */

@@ -15,7 +15,7 @@ import {
   type PartitionInfo,
   SEGMENT_NUMBER_MAX,
 } from "../../metadata/mod.ts";
-import type { SurveyedEnd, RestorePoint } from "./restore_point_types.ts";
+import type { RestorePoint, SurveyedEnd } from "./restore_point_types.ts";
 import { parseTailName } from "./names.ts";
 
 /** The largest time that a `Date` can represent, in Unix milliseconds. */

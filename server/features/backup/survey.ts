@@ -108,7 +108,9 @@ export class Survey {
     for (const { name, topic } of this.#context.metadata.state.partitions.values()) {
       if (!isBackedUp(topic)) continue;
       const surveyed = this.partitions.get(name);
-      if (surveyed === undefined) throw new UnavailableError(`${name} was just added to the backup`);
+      if (surveyed === undefined) {
+        throw new UnavailableError(`${name} was just added to the backup`);
+      }
       result.push(surveyed);
     }
     return result;
@@ -138,7 +140,9 @@ export class Survey {
       else if (known === undefined) this.#add(info);
       else if (known.segments.at(-1) !== openSegmentOf(info)) {
         // The leader may have reported records that the sealed segment has lost.
-        if (known.segments.at(-1)!.mayHaveLost) this.#failure = `${info.name} may have lost messages`;
+        if (known.segments.at(-1)!.mayHaveLost) {
+          this.#failure = `${info.name} may have lost messages`;
+        }
         known.segments.push(openSegmentOf(info));
       }
     }
@@ -176,7 +180,9 @@ export class Survey {
       });
       if (left.length === 0) return;
       if (this.#failure !== null || clock.nowMs() > deadlineMs) {
-        throw new UnavailableError(this.#failure ?? `${left[0]!.partition.info.name} has no leader`);
+        throw new UnavailableError(
+          this.#failure ?? `${left[0]!.partition.info.name} has no leader`,
+        );
       }
       await sleep(clock, Math.min(BACKOFF.delayMs(failures, random), silentMs / 4), this.#signal);
       await this.#confirm();

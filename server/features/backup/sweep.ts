@@ -263,7 +263,8 @@ export class Sweeper {
     const first = restorePoints.findLastIndex(({ timeMs }) => timeMs <= limitMs);
     if (first < 0) return null;
     const whole = restorePoints.findLast(({ isWhole }) => isWhole);
-    const isOffered = (restorePoint: ListedRestorePoint, at: number) => at >= first || restorePoint === whole;
+    const isOffered = (restorePoint: ListedRestorePoint, at: number) =>
+      at >= first || restorePoint === whole;
     const offered = restorePoints.filter(isOffered);
     // ⛔ Delete restore points before any object that they reference.
     const expired = restorePoints.filter((restorePoint, at) => !isOffered(restorePoint, at));

@@ -10,9 +10,9 @@
 
 import { concatBytes, listObjects, MalformedError, type ObjectStore } from "../../../world/mod.ts";
 import {
+  type Chunk,
   DataObjectWriter,
   type ObjectSource,
-  type Chunk,
   readBlocks,
   readTailIndex,
 } from "./data_object.ts";

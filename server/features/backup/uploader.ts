@@ -100,7 +100,10 @@ export class Uploader {
     const { blockBytes, buildObject } = this.#context, { failures } = attempt;
     const header = job.object.kind === "segment" ? job.object.header : null;
     const write: Write = (target, fingerprint) =>
-      buildObject({ header, blockBytes, fingerprint, steps: this.#throttledSteps(job, attempt) }, target);
+      buildObject(
+        { header, blockBytes, fingerprint, steps: this.#throttledSteps(job, attempt) },
+        target,
+      );
     try {
       const readsBlocks = job.object.kind === "segment" && job.object.isRepair === true;
       const options = { checksFirst: header !== null, readsBlocks };
@@ -152,7 +155,10 @@ export class Uploader {
    * Returns the fingerprint of an existing object, or `unusable` if it is archived or corrupt and must be overwritten.
    * ⛔ Never delete such an object. A delayed delete request could arrive when the new object is the only copy.
    */
-  async #findExisting(name: string, options: CheckOptions): Promise<Fingerprint | "unusable" | null> {
+  async #findExisting(
+    name: string,
+    options: CheckOptions,
+  ): Promise<Fingerprint | "unusable" | null> {
     try {
       const { bytes, lengthBytes } = await this.#context.store.get(name, { last: 4 });
       const found = { lengthBytes, checksum: getU32(bytes, 0) };

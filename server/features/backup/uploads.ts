@@ -332,7 +332,11 @@ export class Uploads {
   }
 
   /** Uploads a segment object unless it exists. Returns whether the bucket now has it. */
-  async #putObject(node: number, upload: Upload, rateLimit: UploadJob["rateLimit"]): Promise<boolean> {
+  async #putObject(
+    node: number,
+    upload: Upload,
+    rateLimit: UploadJob["rateLimit"],
+  ): Promise<boolean> {
     if (this.hasObject(upload.segment)) return true;
     const { sha256 } = await this.#send(node, [upload], { object: objectOf(upload), rateLimit });
     if (sha256 !== null) this.#uploaded.set(upload.segment, sha256);

@@ -155,7 +155,8 @@ export class Compactor {
     this.#parts = parts;
     this.#job = parts.jobs.register({
       name: parts.jobName,
-      impact: "partitions are not compacted, so they grow and retain overwritten and deleted values",
+      impact:
+        "partitions are not compacted, so they grow and retain overwritten and deleted values",
       advice: 'It is retried automatically. See "Compacted topics" in OPERATIONS.md',
       severity: "note",
     });

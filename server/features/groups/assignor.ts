@@ -123,7 +123,10 @@ function byName(a: { topic: SubscribedTopic }, b: { topic: SubscribedTopic }): n
   return a.topic.name < b.topic.name ? -1 : 1;
 }
 
-function withAssignments(pool: Omit<Pool, "assignments">, owners: ReadonlyMap<PartitionId, string>): Pool {
+function withAssignments(
+  pool: Omit<Pool, "assignments">,
+  owners: ReadonlyMap<PartitionId, string>,
+): Pool {
   const assignments = new Map(pool.members.map((id) => [id, [] as PartitionId[]]));
   for (const partition of pool.partitions) {
     assignments.get(owners.get(partition) ?? "")?.push(partition);

@@ -15,14 +15,14 @@
  */
 
 import {
-  type RebalanceResult,
   type ClassicState,
   CONSUMER,
   describeClassic,
   type DescribedClassic,
   type MemberInfo,
-  subscribedTopics,
+  type RebalanceResult,
   type SavedClassic,
+  subscribedTopics,
 } from "./described_group.ts";
 import {
   type Group,
@@ -601,7 +601,11 @@ export class ClassicGroup implements Group {
   }
 
   #assignmentOf({ assignment }: Member): Synced {
-    return { protocolType: this.#current.protocolType, protocol: this.#current.protocol, assignment };
+    return {
+      protocolType: this.#current.protocolType,
+      protocol: this.#current.protocol,
+      assignment,
+    };
   }
 
   get #rebalanceTimeoutMs(): number {

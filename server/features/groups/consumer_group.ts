@@ -409,7 +409,9 @@ export class ConsumerGroup implements Group {
    * ⛔ In that case the request may omit partitions that the member never learned about. They must not count as revoked.
    */
   #validateEpoch(member: Member, { epoch, owned }: ConsumerHeartbeat): boolean {
-    if (epoch > this.#epoch || member.epoch === STATIC_LEAVE_EPOCH) throw this.#fenced(member, epoch);
+    if (epoch > this.#epoch || member.epoch === STATIC_LEAVE_EPOCH) {
+      throw this.#fenced(member, epoch);
+    }
     if (epoch < member.epoch) {
       const isLost = owned?.every((partition) => member.partitions.has(partition)) ?? false;
       if (!isLost) throw this.#fenced(member, epoch);
@@ -441,7 +443,9 @@ export class ConsumerGroup implements Group {
     const canDescribeOthers = pattern !== "" && isVisible !== member.isVisible;
     member.isVisible = isVisible;
     const isOld = this.#topicsVersion !== this.#parts.topics.version;
-    if (isChanged || canDescribeOthers || member.epoch === JOIN_EPOCH || isOld) this.#isOutdated = true;
+    if (isChanged || canDescribeOthers || member.epoch === JOIN_EPOCH || isOld) {
+      this.#isOutdated = true;
+    }
   }
 
   #lookUpTopics(): void {

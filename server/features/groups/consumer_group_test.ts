@@ -384,7 +384,9 @@ Deno.test("ConsumerGroup never has two owners for a partition under random opera
       const who = `m${number}`;
       if (kind === "beat") scene.beat(who);
       else if (kind === "lost") {
-        const before = { ...scene.clients.get(who) ?? { memberId: who, epoch: JOIN_EPOCH, owned: [] } };
+        const before = {
+          ...scene.clients.get(who) ?? { memberId: who, epoch: JOIN_EPOCH, owned: [] },
+        };
         scene.beat(who);
         scene.clients.set(who, before);
       } else if (kind === "leave") {

@@ -54,9 +54,14 @@ import {
 } from "./group.ts";
 import { errorOf, GroupError, groupNotFound } from "./group_error.ts";
 import type { GroupCalls } from "./group_calls.ts";
-import { findUnused, type OffsetsToDelete, GROUP_BYTES, GroupShares } from "./group_shares.ts";
-import { type MembersReport, membersReport, notEmptyMessage, truncateReport } from "./member_report.ts";
-import { DELETED, commitsOf, type OffsetToCommit } from "./offset_commits.ts";
+import { findUnused, GROUP_BYTES, GroupShares, type OffsetsToDelete } from "./group_shares.ts";
+import {
+  type MembersReport,
+  membersReport,
+  notEmptyMessage,
+  truncateReport,
+} from "./member_report.ts";
+import { commitsOf, DELETED, type OffsetToCommit } from "./offset_commits.ts";
 import { ShareGroup, type ShareHeartbeat, type ShareHeartbeatResult } from "./share_group.ts";
 import { SkippedRecords } from "./skipped_records.ts";
 import { TopicCatalog, type TopicSource } from "./topic_catalog.ts";
@@ -303,7 +308,10 @@ export class GroupCoordinator {
     }
   }
 
-  #commitsOf(groupId: string, offsets: readonly OffsetToCommit[]): Promise<(OffsetCommit | Error)[]> {
+  #commitsOf(
+    groupId: string,
+    offsets: readonly OffsetToCommit[],
+  ): Promise<(OffsetCommit | Error)[]> {
     mustBeValidNames(groupId);
     return commitsOf(offsets, { groupId, committedMs: this.#wallMs, routes: this.#parts.routes });
   }

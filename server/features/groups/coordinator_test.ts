@@ -16,8 +16,8 @@ import {
   type CommittedOffsets,
   decodeOffsetRecord,
   INTERNAL_OFFSETS_TOPIC,
-  OffsetTable,
   OFFSET_BYTES,
+  OffsetTable,
 } from "./offsets/mod.ts";
 import {
   METADATA_FORMAT,
@@ -510,7 +510,9 @@ Deno.test("GroupCoordinator evicts only the oldest groups of the user whose shar
   assert.ok(!left.includes("m0"));
   // The next coordinator restores the ownership.
   pair.moveTo(2);
-  await pair.clock.settle(pair.nodes[1]!.coordinator.commit("alice", NON_MEMBER, [OFFSET], "mallory"));
+  await pair.clock.settle(
+    pair.nodes[1]!.coordinator.commit("alice", NON_MEMBER, [OFFSET], "mallory"),
+  );
   await pair.clock.settle(pair.committed(2));
   assert.equal(pair.nodes[1]!.table.names.get("alice")!.owner, "alice");
 });

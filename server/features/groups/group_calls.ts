@@ -88,7 +88,11 @@ export class GroupCalls {
   }
 
   /** Commits offsets for several partitions atomically. It doesn't check that the offsets are in range. */
-  async commitGroupOffsets(group: string, commits: readonly OffsetCommit[], owner: string): Promise<void> {
+  async commitGroupOffsets(
+    group: string,
+    commits: readonly OffsetCommit[],
+    owner: string,
+  ): Promise<void> {
     const { register, routes } = this.#parts;
     if (routes.partitionNow(INTERNAL_OFFSETS_TOPIC) === undefined) await register();
     await this.#call(this.#rpc.commitAsNonMember, group, commits, owner);
@@ -147,10 +151,15 @@ export class GroupCalls {
     if (members !== undefined && members.members.length > 0) {
       throw new GroupError("notEmpty", notEmptyMessage(members));
     }
-    const found = await mapConcurrently(requested, (each) => this.#findOffset(each, to), LOOKUP_LIMIT);
+    const found = await mapConcurrently(
+      requested,
+      (each) => this.#findOffset(each, to),
+      LOOKUP_LIMIT,
+    );
     const before = await committedOffsets.fetchOffsets(group, null);
     // The offsets of a Kafka group expire after it becomes empty. A reset preserves that.
-    const isKafka = members !== undefined || [...before.values()].some(({ commitMetadata }) => commitMetadata !== null);
+    const isKafka = members !== undefined ||
+      [...before.values()].some(({ commitMetadata }) => commitMetadata !== null);
     const committedMs = Math.max(0, Math.round(clock.wallMs()));
     const commitMetadata = isKafka ? { leaderEpoch: -1, committedMs, metadata: "" } : null;
     const commits = requested.map((partition, i) => (

@@ -56,7 +56,9 @@ export async function findUnused(
   await clock.turns.forEach(table.entries(), (stored) => {
     const { groupId, commitMetadata } = stored;
     const savedMs = table.offsetOf(GROUP_STATE, groupId)?.commitMetadata?.committedMs ?? 0;
-    if (!predicate(groupId, commitMetadata && Math.max(commitMetadata.committedMs, savedMs))) return;
+    if (!predicate(groupId, commitMetadata && Math.max(commitMetadata.committedMs, savedMs))) {
+      return;
+    }
     const committed = found.get(groupId) ?? [];
     committed.push(stored);
     found.set(groupId, committed);
@@ -83,7 +85,10 @@ export interface GroupSharesParts {
   /** Whether the group has members. */
   readonly hasMembers: (name: string) => boolean;
   /** Deletes the groups that are still empty. It calls `isIdle` immediately before it deletes each one. */
-  readonly deleteUnused: (groups: OffsetsToDelete, isIdle: (name: string) => boolean) => Promise<void>;
+  readonly deleteUnused: (
+    groups: OffsetsToDelete,
+    isIdle: (name: string) => boolean,
+  ) => Promise<void>;
 }
 
 /** Charges group memory to its owners and evicts inactive groups. The group coordinator owns and calls it. */
@@ -154,7 +159,11 @@ export class GroupShares {
    *
    * @throws {GroupShareError}
    */
-  withRequestMemory<T>(owner: string, held: HeldRequest | undefined, handle: () => Promise<T>): Promise<T> {
+  withRequestMemory<T>(
+    owner: string,
+    held: HeldRequest | undefined,
+    handle: () => Promise<T>,
+  ): Promise<T> {
     if (held === undefined || held.bytes <= HELD_BYTES_FREE) return handle();
     this.mustHaveCapacity(owner, held.bytes);
     this.add(owner, held.bytes);
@@ -232,11 +241,15 @@ export class GroupShares {
   #log(owner: string, names: readonly string[]): void {
     const { clock, logger } = this.#parts;
     if (!this.#evictionLog.admit(clock.nowMs())) return;
-    logger.log("warn", "evicted inactive groups and their offsets; the user's memory share is full", {
-      user: owner,
-      groups: names.length,
-      first: names[0]!,
-    });
+    logger.log(
+      "warn",
+      "evicted inactive groups and their offsets; the user's memory share is full",
+      {
+        user: owner,
+        groups: names.length,
+        first: names[0]!,
+      },
+    );
   }
 
   /** Selects least recently used groups of the owner and of removed users, up to `bytes`. Returns their `usedAt`. */

@@ -40,7 +40,9 @@ export function commitsOf(
   offsets: readonly OffsetToCommit[],
   commit: Commit,
 ): Promise<(OffsetCommit | Error)[]> {
-  return Promise.all(offsets.map((each) => commitOf(each, commit).catch((error) => error as Error)));
+  return Promise.all(
+    offsets.map((each) => commitOf(each, commit).catch((error) => error as Error)),
+  );
 }
 
 async function commitOf(

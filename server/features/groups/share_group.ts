@@ -120,7 +120,11 @@ export class ShareGroup implements Group {
       `${topic.id} ${topic.partitions} ${first} ${stride}`
     ).join();
     if (fingerprint !== member.fingerprint) {
-      Object.assign(member, { fingerprint, previousEpoch: request.epoch, epoch: ++this.generation });
+      Object.assign(member, {
+        fingerprint,
+        previousEpoch: request.epoch,
+        epoch: ++this.generation,
+      });
     }
     const isKnown = request.epoch === member.epoch && request.topics === null;
     return { epoch: member.epoch, assignment: isKnown ? null : this.#assignmentOf(member) };
@@ -210,7 +214,10 @@ export class ShareGroup implements Group {
   }
 
   mustAllowCommit(): void {
-    throw new GroupError("unknownGroup", `${this.id} is a share group: it has no committed offsets`);
+    throw new GroupError(
+      "unknownGroup",
+      `${this.id} is a share group: it has no committed offsets`,
+    );
   }
 
   mustOwn(): void {}

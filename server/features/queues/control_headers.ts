@@ -36,7 +36,8 @@ type Fields = readonly (Uint8Array | null)[];
 
 /** Whether the first header restricts the message to a different queue. */
 export function isForOtherQueue([, , name, value]: Fields, queue: string): boolean {
-  return name?.length === TARGET_QUEUE_HEADER.length && DECODER.decode(name) === TARGET_QUEUE_HEADER &&
+  return name?.length === TARGET_QUEUE_HEADER.length &&
+    DECODER.decode(name) === TARGET_QUEUE_HEADER &&
     !!value && DECODER.decode(value) !== queue;
 }
 

@@ -140,7 +140,11 @@ export async function sendDeadLetters(
   const appends = parts.broker().openAppends();
   const { decompression } = parts.routes;
   const encode = ({ message, offset, run }: DeadMessage): EncodedDeadLetter => {
-    const batch = deadLetterOf(parts, { index, quotaOwner, queue, run, offset, isOmitted }, message);
+    const batch = deadLetterOf(
+      parts,
+      { index, quotaOwner, queue, run, offset, isOmitted },
+      message,
+    );
     charge(parts, quotaOwner, batch);
     return { batch, isCopy: message !== null, offset, run };
   };

@@ -15,7 +15,7 @@ import {
 import { isNotLeading } from "../../partitions/mod.ts";
 import { PartReader } from "./delay_list_part.ts";
 import type { PartitionQueues } from "./partition_queues.ts";
-import { LIST_BOUNDS, mergeLists, DelayLists } from "./delay_lists.ts";
+import { DelayLists, LIST_BOUNDS, mergeLists } from "./delay_lists.ts";
 import type { QueueState } from "./queue_state.ts";
 import type { CurrentTime, StoredList } from "./queue_types.ts";
 
@@ -189,7 +189,9 @@ export class DelayListReader {
     this.#isMerging = true;
     for (let failures = 0; !this.#hasEnded && this.#lists.toMerge().length > 0;) {
       const isDone = partition.hasDiskSpace() &&
-        await lists.runSerially(() => delayJob.track(this.#merge(() => this.#lists.toMerge()), subject))
+        await lists.runSerially(() =>
+          delayJob.track(this.#merge(() => this.#lists.toMerge()), subject)
+        )
           .then(
             () => true,
             () => false,

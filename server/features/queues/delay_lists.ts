@@ -51,7 +51,10 @@ export class DelayLists {
     // When memory is low, even one delayed message would block new messages.
     const runsDelayed = state.held >= state.heldMax ? 0 : this.#bounds.runsDelayed;
     if (state.unacquired <= runsDelayed || lists.length >= LISTS_MAX) return false;
-    const expiredLease = state.overdueRuns(at).reduce((sum, { end, first }) => sum + end - first, 0);
+    const expiredLease = state.overdueRuns(at).reduce(
+      (sum, { end, first }) => sum + end - first,
+      0,
+    );
     const delayed = state.counts(at).delayed - expiredLease;
     return delayed > runsDelayed && leftIn(lists) + delayed <= DELAYED_MAX;
   }

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { DelayListCache } from "./delay_list_reader.ts";
 import { PartReader } from "./delay_list_part.ts";
-import { DELAYED_MAX, LISTS_MAX, mergeLists, DelayLists } from "./delay_lists.ts";
+import { DELAYED_MAX, DelayLists, LISTS_MAX, mergeLists } from "./delay_lists.ts";
 import { decodeQueues, encodeQueues } from "./queue_record.ts";
 import { QueueState } from "./queue_state.ts";
 import type { StoredList } from "./queue_types.ts";

@@ -22,11 +22,11 @@ import type { PartitionQueues } from "./partition_queues.ts";
 import { pendingMessages } from "./pending_messages.ts";
 import type {
   AcquiredMessages,
+  AcquireRequest,
   PartitionQueueReport,
   PendingMessage,
   RedriveOutcome,
   RedriveResult,
-  AcquireRequest,
 } from "./queue_messages.ts";
 import {
   HELD_DATE_MS,
@@ -447,7 +447,9 @@ export class LeaderQueue {
   #markArchiving(): void {
     const quotaOwners = new Map<number, string>();
     for (const { cause, dateMs } of this.#state.stored.runs) {
-      if (cause !== null) quotaOwners.set(dateMs, this.#deadLetterQuotaOwners.get(dateMs) ?? this.quotaOwner);
+      if (cause !== null) {
+        quotaOwners.set(dateMs, this.#deadLetterQuotaOwners.get(dateMs) ?? this.quotaOwner);
+      }
     }
     this.#deadLetterQuotaOwners = quotaOwners;
     if (!this.#isDeadLettering) this.#deadLetterAll();
@@ -502,7 +504,11 @@ export class LeaderQueue {
       }
       if (ms > 0) return ms;
       const source = { queue: this.#info, index: partition.index, quotaOwner, settings };
-      const { letters, topic } = await sendDeadLetters(partition.parts, source, quotaOwners.get(quotaOwner)!);
+      const { letters, topic } = await sendDeadLetters(
+        partition.parts,
+        source,
+        quotaOwners.get(quotaOwner)!,
+      );
       if (letters.length === 0) return 0;
       this.#problem = null;
       for (const { deadLetterOffset, offset, run } of letters) {
@@ -535,7 +541,12 @@ export class LeaderQueue {
   }
 
   async #redrive<T>(mayAppend: boolean, run: (redrive: Redrive) => Promise<T>): Promise<T> {
-    const options = { queue: this.#info, state: this.#state, quotaOwner: this.quotaOwner, mayAppend };
+    const options = {
+      queue: this.#info,
+      state: this.#state,
+      quotaOwner: this.quotaOwner,
+      mayAppend,
+    };
     const result = await run(new Redrive(this.#partition, options));
     this.#wakeWorkers();
     await this.#partition.commit();

@@ -31,9 +31,9 @@ import { PartitionQueues, type QueueParts } from "./partition_queues.ts";
 import type {
   AcquiredMessages,
   LocallyAcquired,
+  LocalTakeRequest,
   PartitionQueueReport,
   QueueTarget,
-  LocalTakeRequest,
 } from "./queue_messages.ts";
 import { QueueReads } from "./queue_reads.ts";
 import { emptyReport } from "./queue_reports.ts";
@@ -390,7 +390,9 @@ export class LeaderQueues {
   /** Finds a queue, and refreshes metadata if the requesting node's may be newer. @throws {UnknownQueueError} */
   async #mustFind(id: number): Promise<QueueInfo> {
     const { metadata, routes } = this.#parts;
-    if (id > metadata.state.queues.lastId) await routes.refresh("queue not found in local metadata");
+    if (id > metadata.state.queues.lastId) {
+      await routes.refresh("queue not found in local metadata");
+    }
     const info = metadata.state.queues.byId.get(id);
     if (info === undefined) throw new UnknownQueueError("the queue was deleted");
     return info;

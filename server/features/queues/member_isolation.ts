@@ -151,7 +151,9 @@ export class MemberIsolation {
     if (message === null) member.held = Math.max(0, member.held - countOf(ended));
     else if (message.topic === topic && message.partition === partition) {
       // Any other acknowledgement is a late one, for a message that is no longer counted.
-      const isEnded = ended.some(({ end, first }) => first <= message.offset && message.offset < end);
+      const isEnded = ended.some(({ end, first }) =>
+        first <= message.offset && message.offset < end
+      );
       if (isEnded) Object.assign(member, { held: 0, isolated: null });
     }
     if (member.held === 0 && !member.isClaimed && member.claims.size === 0) {
@@ -163,7 +165,9 @@ export class MemberIsolation {
   async #claim(key: string): Promise<boolean> {
     const { liveNodes, routes } = this.#parts;
     const others = liveNodes().filter((node) => node !== routes.nodeId);
-    const all = await Promise.all(others.map((node) => this.#queryStatus(node, { key, isClaim: true })));
+    const all = await Promise.all(
+      others.map((node) => this.#queryStatus(node, { key, isClaim: true })),
+    );
     return !all.some(({ isBusy }) => isBusy);
   }
 

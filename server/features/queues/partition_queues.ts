@@ -451,7 +451,8 @@ export class PartitionQueues {
   #charge(costs: ReadonlyMap<number, number>): void {
     const { metadata, storageQuotas } = this.parts;
     for (const [id, recordBytes] of costs) {
-      const quotaOwner = this.#queues.get(id)?.quotaOwner ?? metadata.state.queues.byId.get(id)?.owner ??
+      const quotaOwner = this.#queues.get(id)?.quotaOwner ??
+        metadata.state.queues.byId.get(id)?.owner ??
         this.lastCaller;
       let bytes = recordBytes;
       for (const { unsaved } of this.#states!.get(id)?.stored.lists ?? []) {

@@ -43,7 +43,10 @@ export interface DeadLetterSearch {
 /** Reads one page, starting at offset `from` of the dead-letter topic. `report` determines which ones are pending. */
 export async function listPendingDeadLetters(
   routes: Routes,
-  { from, quotaOwner, queue, report, topic }: DeadLetterSearch & { report: QueueReport; from: number },
+  { from, quotaOwner, queue, report, topic }: DeadLetterSearch & {
+    report: QueueReport;
+    from: number;
+  },
 ): Promise<PendingDeadLetters> {
   const byPartition = new Map(
     report.partitions.flatMap(({ letters, partition }) =>

@@ -63,7 +63,11 @@ export async function pendingMessages(
     if (offset < partition.mustFindEndOffsets().first) continue;
     await readMessages(routes, name, { offset, count: 1 }).then(({ messages: [message] }) => {
       if (message?.offset !== offset) return; // compaction has removed the message
-      listed.push({ ...entry, timestampMs: message.timestampMs, preview: previewOf(message.value) });
+      listed.push({
+        ...entry,
+        timestampMs: message.timestampMs,
+        preview: previewOf(message.value),
+      });
     });
   }
   return listed;

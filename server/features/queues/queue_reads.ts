@@ -138,7 +138,9 @@ export class QueueReads {
       (aheadEnd > end &&
         cache.makeSpace(QUEUE_REMAINDERS, { bytes: BUFFER_BYTES, priority: "prefetch" }));
     if (remainder === null) {
-      const maxBytes = isAhead ? READ_BYTES_MAX : Math.min(bytesMax, (end - first) * MESSAGE_BYTES_ESTIMATE);
+      const maxBytes = isAhead
+        ? READ_BYTES_MAX
+        : Math.min(bytesMax, (end - first) * MESSAGE_BYTES_ESTIMATE);
       const spec = {
         offset: first,
         count: (isAhead ? aheadEnd : end) - first,
@@ -203,7 +205,9 @@ export class QueueReads {
     const { cache } = this.#routes,
       cached = cache.find(QUEUE_REMAINDERS, queue),
       remainder = cached?.value;
-    if (!cached || remainder?.isUncommitted !== isUncommitted || offset < remainder.firstOffset) return null;
+    if (!cached || remainder?.isUncommitted !== isUncommitted || offset < remainder.firstOffset) {
+      return null;
+    }
     const reader = new RecordReader(remainder.bytes);
     const isFresh = this.#clock.nowMs() - remainder.readMs < REMAINDER_AGE_MS_MAX;
     for (let { firstOffset } = remainder; isFresh && reader.next(); firstOffset += reader.offsets) {

@@ -92,7 +92,8 @@ export const GROUP_SETTINGS = defineSettings("group", {
       (text) => /^(dlq\.[\w.-]{1,245})?$/.test(text),
     ),
     default: "",
-    description: "The dead-letter topic, or empty for none. Default over HTTP: dlq.<topic>.<queue>.",
+    description:
+      "The dead-letter topic, or empty for none. Default over HTTP: dlq.<topic>.<queue>.",
   },
   copiesMessage: {
     name: DEAD_LETTER_COPY_SETTING,

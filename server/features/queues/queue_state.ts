@@ -256,7 +256,8 @@ export class QueueState {
       const isLater = found.dateMs > at.dateMs;
       const end = Math.min(
         found.end,
-        first + (isLater ? this.capacity : Math.max(Math.min(left, this.heldMax - this.#listed), 0)),
+        first +
+          (isLater ? this.capacity : Math.max(Math.min(left, this.heldMax - this.#listed), 0)),
       );
       if (end > first) {
         const run = { ...NO_RUN, first, end, dateMs: isLater ? found.dateMs : 0 };
@@ -331,13 +332,20 @@ export class QueueState {
         else this.#ended.accepted(run, holder);
         return [];
       }
-      const mayBeLate = isWaiting(run) && (action === "accept" || run.expiredLease?.holder === holder);
+      const mayBeLate = isWaiting(run) &&
+        (action === "accept" || run.expiredLease?.holder === holder);
       if (isLate && !mayBeLate) return [run]; // a duplicate
       if (action !== "extend") this.#ended.add(run, { holder, ending: action });
       if (action === "accept") return [];
       // The lease expiry has already counted this attempt.
       const held = isLate
-        ? { ...run, attempts: run.attempts - 1, dateMs: 0, lease: run.expiredLease!, expiredLease: undefined }
+        ? {
+          ...run,
+          attempts: run.attempts - 1,
+          dateMs: 0,
+          lease: run.expiredLease!,
+          expiredLease: undefined,
+        }
         : run;
       const lease = held.lease!;
       if (action === "extend") {
@@ -351,7 +359,11 @@ export class QueueState {
         return [{ ...held, lease: null, dateMs: ms ? dateAfter(at, ms) : 0 }];
       }
       if (isLate && action === "release") {
-        return [{ ...run, expiredLease: undefined, dateMs: ms ? dateAfter(at, ms) : ms ?? run.dateMs }];
+        return [{
+          ...run,
+          expiredLease: undefined,
+          dateMs: ms ? dateAfter(at, ms) : ms ?? run.dateMs,
+        }];
       }
       const cause = reason ?? `${action === "reject" ? "rejected" : "released"} by the worker`;
       return this.#failed(held, { at, policy, cause, ms, isLast: action === "reject" });
@@ -432,7 +444,10 @@ export class QueueState {
   #expireLease(run: Run, how: { at: CurrentTime; policy: QueuePolicy; cause: string }): Run[] {
     const expiredLease = run.lease!;
     this.#ended.add(run, { holder: expiredLease.holder, ending: "lapse" });
-    return this.#failed(run, { ...how, isLast: false }).map((failed) => ({ ...failed, expiredLease }));
+    return this.#failed(run, { ...how, isLast: false }).map((failed) => ({
+      ...failed,
+      expiredLease,
+    }));
   }
 
   /** Records a failed attempt. ⛔ Every started attempt counts. Otherwise a poison message is redelivered forever. */

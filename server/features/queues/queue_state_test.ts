@@ -68,7 +68,12 @@ class Both {
       for (const message of offsetsIn(span).map((offset) => this.all[offset]!)) {
         assert.ok(message.state === "waiting" && message.dueMs <= this.nowMs && count-- > 0);
         assert.equal(span.attempt, message.attempts + 1);
-        Object.assign(message, { state: "taken", holder, untilMs: lease.untilMs, isPersistent: false });
+        Object.assign(message, {
+          state: "taken",
+          holder,
+          untilMs: lease.untilMs,
+          isPersistent: false,
+        });
       }
     }
     assert.ok(this.all.filter(({ state }) => state === "taken").length <= POLICY.acquiredMax);

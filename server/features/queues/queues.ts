@@ -40,12 +40,12 @@ import {
 } from "./pending_dead_letters.ts";
 import type {
   AcquiredMessages,
+  AcquireRequest,
   LocallyAcquired,
+  LocalTakeRequest,
   PendingMessage,
   RedriveOutcome,
   RedriveResult,
-  LocalTakeRequest,
-  AcquireRequest,
 } from "./queue_messages.ts";
 import { type QueueReport, queueReport } from "./queue_reports.ts";
 import { type ChangeEndpoint, QUEUE_RPC, serveQueues } from "./queue_rpc.ts";
@@ -261,7 +261,9 @@ export class Queues {
           isExplicit: false,
           owner,
         });
-      for (const node of this.#leadersOf(topic, partitions)) targets.push({ node, info, partitions });
+      for (const node of this.#leadersOf(topic, partitions)) {
+        targets.push({ node, info, partitions });
+      }
     }
     const round = {
       taken: [] as Taken[],

@@ -45,7 +45,9 @@ function dueRun(first: number): Run {
 }
 
 function leased(untilMs: number, isPersistent = true): Partial<Run> {
-  return { lease: { holder: "0123456789abcdef", worker: "", untilMs, isPortable: true, isPersistent } };
+  return {
+    lease: { holder: "0123456789abcdef", worker: "", untilMs, isPortable: true, isPersistent },
+  };
 }
 
 const ID = fc.integer({ min: 1, max: 3 });

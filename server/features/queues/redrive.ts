@@ -86,7 +86,10 @@ export class Redrive {
   }
 
   #step<T>(step: (reads: DeadLetterReads) => Promise<T>): Promise<T> {
-    return withDeadLetterMemory(this.#partition.parts.routes, { quotaOwner: this.#source.quotaOwner, step });
+    return withDeadLetterMemory(this.#partition.parts.routes, {
+      quotaOwner: this.#source.quotaOwner,
+      step,
+    });
   }
 
   /** Runs steps until one returns false or the deadline passes. */
@@ -219,7 +222,9 @@ export class Redrive {
       );
     }
     if (copyDelayMs(parts, this.#source.quotaOwner) > 0) return null;
-    const fits = await allOf(deleted.map((deadLetter) => appendRedrivenCopy(parts, this.#source, deadLetter)));
+    const fits = await allOf(
+      deleted.map((deadLetter) => appendRedrivenCopy(parts, this.#source, deadLetter)),
+    );
     return deleted.filter((_, index) => fits[index]);
   }
 

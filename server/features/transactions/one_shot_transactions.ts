@@ -114,7 +114,11 @@ export class OneShotTransactions {
   async #commit(id: string, transaction: OneShotTransaction): Promise<string> {
     const { calls, timeoutMsMax } = this.#parts;
     const { key, owner = "" } = transaction;
-    const start = { owner, timeoutMs: Math.min(TIMEOUT_MS, timeoutMsMax()), isIdempotent: key !== null };
+    const start = {
+      owner,
+      timeoutMs: Math.min(TIMEOUT_MS, timeoutMsMax()),
+      isIdempotent: key !== null,
+    };
     const { result: earlier, ...producer } = await calls.init(id, start).catch((error) => {
       throw notCommitted(error);
     });

@@ -41,7 +41,9 @@ export class OpenTransactionShares {
         continue;
       }
       throw new UnavailableError(
-        `user ${owner} has ${shares.usedBy(owner)} open transactions in ${partition}, which is its ` +
+        `user ${owner} has ${
+          shares.usedBy(owner)
+        } open transactions in ${partition}, which is its ` +
           `fair share of the limit of ${this.#max}: retry after some have completed`,
       );
     }

@@ -34,8 +34,8 @@ import { isRejection, type SegmentOwner } from "../groups/coordination/mod.ts";
 import {
   type CommittedOffsets,
   encodeOffsetValue,
-  type OffsetCommit,
   type OffsetAppend,
+  type OffsetCommit,
   type OffsetWriter,
   PREPAID,
 } from "../groups/offsets/mod.ts";
@@ -347,7 +347,11 @@ export class TransactionCoordinator {
     return found.map((each) => each instanceof Error ? each : errors[next++] ?? null);
   }
 
-  #mustHaveNoPendingOffsets(name: string, groupId: string, offsets: TransactionOffsets["offsets"]): void {
+  #mustHaveNoPendingOffsets(
+    name: string,
+    groupId: string,
+    offsets: TransactionOffsets["offsets"],
+  ): void {
     if (offsets.length === 0) return;
     const partitions = new Set(offsets.map(({ partition }) => partition));
     for (const { id, partition } of this.#pending(groupId)) {
@@ -511,7 +515,9 @@ export class TransactionCoordinator {
         this.#decide();
       }).catch((error) => {
         this.#isScheduled = false;
-        for (const requests of this.#requests.values()) for (const { reject } of requests) reject(error);
+        for (const requests of this.#requests.values()) {
+          for (const { reject } of requests) reject(error);
+        }
         this.#requests.clear();
       })
     );
@@ -630,7 +636,9 @@ export class TransactionCoordinator {
   #shareFullError({ saved: { owner }, share }: TransactionalId): ShareFullError {
     const { shares } = this.#term.ids;
     return new ShareFullError(
-      `user ${owner} has reached its memory limit for transactions (${shares.usedBy(share)} bytes ` +
+      `user ${owner} has reached its memory limit for transactions (${
+        shares.usedBy(share)
+      } bytes ` +
         `used; all users: ${shares.total} of ${shares.max}): commit or abort open transactions`,
     );
   }

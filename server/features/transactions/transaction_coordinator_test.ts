@@ -321,7 +321,12 @@ Deno.test("TransactionCoordinator reports an offset as pending from its append u
 Deno.test("TransactionCoordinator applies the last stored offset, and never an aborted one", async () => {
   const world = new World();
   const commit = (offset: number) =>
-    world.groups.commit("g", NON_MEMBER, [{ partition: "t", offset, leaderEpoch: -1, metadata: "" }]);
+    world.groups.commit("g", NON_MEMBER, [{
+      partition: "t",
+      offset,
+      leaderEpoch: -1,
+      metadata: "",
+    }]);
   const [a, b, c] = [await world.init("a"), await world.init("b"), await world.init("c")];
   await world.clock.settle(world.addOffset(a, 10));
   await world.clock.settle(commit(20));

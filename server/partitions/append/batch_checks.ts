@@ -90,8 +90,7 @@ function invalidTimestampError(
   timeMs: number,
   { limit, ms, nowMs }: { nowMs: number; limit: "after" | "before"; ms: number },
 ): RecordBatchError {
-  const text =
-    `timestamp ${timeMs} is more than ${ms} ms ${limit} the current time ${nowMs}: ` +
+  const text = `timestamp ${timeMs} is more than ${ms} ms ${limit} the current time ${nowMs}: ` +
     `use Unix time in milliseconds, or raise the topic's message.timestamp.${limit}.max.ms`;
   return new RecordBatchError("INVALID_TIMESTAMP", text);
 }

@@ -117,7 +117,9 @@ export async function readLeaderSegment(
   const first = offset - led.baseOffset;
   const readOwnLog = async () => {
     const count = Math.min(wanted, led.readableEndOffset - offset);
-    if (count <= 0) throw new UnavailableError("the messages are not yet written to the local disk");
+    if (count <= 0) {
+      throw new UnavailableError("the messages are not yet written to the local disk");
+    }
     return await readFromDisk(routes, { log: led.writer.log, offset: first, count, maxBytes });
   };
   const { firstOffset, ...entries } = await readOwnLog().catch(() => {

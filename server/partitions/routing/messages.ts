@@ -128,7 +128,9 @@ export const batchResult: Field<BatchResult> = {
 function mustHoldRecords(bytes: Uint8Array, count: number): Uint8Array {
   const counts = countRecords(bytes);
   if (counts?.entryCount === count && counts.count === count) return bytes;
-  throw new MalformedError(`malformed records: expected ${count} messages in ${bytes.length} bytes`);
+  throw new MalformedError(
+    `malformed records: expected ${count} messages in ${bytes.length} bytes`,
+  );
 }
 
 export const appendRequest: Field<AppendRequest> = struct({

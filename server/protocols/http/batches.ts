@@ -61,8 +61,7 @@ const produceBatch = createRoute({
   method: "post",
   path,
   summary: "Produce a record batch",
-  description:
-    "The body is one non-transactional Kafka record batch (format v2) with any codec. " +
+  description: "The body is one non-transactional Kafka record batch (format v2) with any codec. " +
     "Retries are deduplicated if the batch has a producer id and a sequence number.",
   request: {
     params: TopicPath,

@@ -153,9 +153,7 @@ function unknownKey(text: string, { shadowedIn, losses }: KeyLookupResult): Http
   if (losses.length > 0) {
     const { end, first, partition } = losses[0]!;
     sentences.push(
-      `A restore lost messages in partition ${partition}, between offsets ${first} and ${
-        end - 1
-      }`,
+      `A restore lost messages in partition ${partition}, between offsets ${first} and ${end - 1}`,
     );
   }
   return new HttpError(404, "unknownKey", sentences.join(". "));

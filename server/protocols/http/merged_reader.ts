@@ -282,7 +282,10 @@ class PartitionSource {
   #gapStart(records: StoredRecords, offset: number): number {
     let start = records.firstOffset;
     const onUnreadable = () => start = offset;
-    const reader = new MessageReader(records, { onUnreadable, decompression: this.#options.decompression });
+    const reader = new MessageReader(records, {
+      onUnreadable,
+      decompression: this.#options.decompression,
+    });
     while (reader.next() && reader.offset < offset) start = Math.max(start, reader.offset + 1);
     return reader.isCut ? offset : start;
   }
@@ -321,7 +324,11 @@ class PartitionSource {
           const held = scan?.maybeHold(sizeBytes);
           if (held !== undefined) {
             // The new reader has not decompressed the batch yet.
-            reader = new MessageReader(records, { offset: reader.offset, onUnreadable, decompression });
+            reader = new MessageReader(records, {
+              offset: reader.offset,
+              onUnreadable,
+              decompression,
+            });
             await held;
             continue;
           }

@@ -97,7 +97,10 @@ const selection = {
   field: z.preprocess(
     (value) => value === undefined ? [] : [value].flat(),
     z.array(
-      z.string().max(1000).regex(CONDITION, "expected a condition such as user.id=42 or latency>100"),
+      z.string().max(1000).regex(
+        CONDITION,
+        "expected a condition such as user.id=42 or latency>100",
+      ),
     ).max(20),
   ).openapi({ type: "array", items: { type: "string", pattern: CONDITION.source } })
     .describe(

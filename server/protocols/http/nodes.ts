@@ -341,7 +341,8 @@ async function oldTransactions(
   if (old === undefined) return [];
   return await broker.openTransactions().then(transactionProblems, (error) => [{
     severity: "warning",
-    text: `consumers of ${old.partition} are blocked by a transaction of producer ${old.producerId}`,
+    text:
+      `consumers of ${old.partition} are blocked by a transaction of producer ${old.producerId}`,
     advice: `Failed to get details from the transaction coordinator (${problemOf(error).detail})`,
   }]);
 }

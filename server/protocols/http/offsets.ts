@@ -102,7 +102,14 @@ export function offsetRoutes(): App {
       const partition = await partitions.onlyOf(partitionIn(topic, index));
       // Fail the request for an unknown partition. The coordinator would still commit the other partitions.
       if (!partitions.isKnown(partition)) await broker.firstOffset(partition);
-      commits.push({ partition, offset, topicId, leaderEpoch: -1, metadata: "", isPermanent: true });
+      commits.push({
+        partition,
+        offset,
+        topicId,
+        leaderEpoch: -1,
+        metadata: "",
+        isPermanent: true,
+      });
     }
     await groups.coordinator(); // creates the offsets topic on the cluster's first commit
     const errors = await groups.commit(context.req.valid("param").group, NON_MEMBER, commits);

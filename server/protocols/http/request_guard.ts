@@ -81,8 +81,7 @@ export function rejectionOf(
   const isFromLogin = !isOpen && origin !== null && origin === loginOrigin;
   if (site === null && isFromLogin && !canBeForm(request)) return null;
   const detail = `cross-origin request from ${origin ?? "another site"} is not allowed`;
-  const hint =
-    "a proxy in front of this node must use HTTPS or forward the browser's Host " +
+  const hint = "a proxy in front of this node must use HTTPS or forward the browser's Host " +
     "(nginx: proxy_set_header Host $http_host), or create a user first (walrus cli users add)";
   return new HttpError(403, "foreignOrigin", isOpen ? `${detail}: ${hint}` : detail);
 }

@@ -67,7 +67,9 @@ export class ChunkStreams {
     const stream = this.#streams.get(log);
     if (stream?.start !== start || stream.end !== end || stream.pieces !== piece) {
       return Promise.reject(
-        new UnavailableError(`chunk ${piece} of ${log.name} belongs to a copy that is no longer active`),
+        new UnavailableError(
+          `chunk ${piece} of ${log.name} belongs to a copy that is no longer active`,
+        ),
       );
     }
     stream.pieces++;

@@ -228,7 +228,9 @@ export class Clients {
     const transaction = { sentMs: Infinity, doneMs: Infinity };
     const copies = messages.map(({ offset }) => ({ writer: name, input: offset, transaction }));
     const offsets = [{ partition: source, from, offset: next, leaderEpoch: -1, metadata: "" }];
-    await call((calls) => calls.addOffsets(producer, { groupId: name, member: NON_MEMBER, offsets }));
+    await call((calls) =>
+      calls.addOffsets(producer, { groupId: name, member: NON_MEMBER, offsets })
+    );
     await Promise.all(job.outputs.map((output) => this.append(output, copies, random, producer)));
     if (!this.isCalm) await sleep(site.clock, random.between(0, site.shape.thinkMsMax));
     await beforeEnd?.();

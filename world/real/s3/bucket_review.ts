@@ -35,7 +35,8 @@ export async function reviewBucket(client: S3Client, folder: string): Promise<St
     .map((harm): StoreFinding => ({
       status: "fail",
       text: `the lifecycle rule ${harm}`,
-      advice: "Remove the rule, or limit it to other prefixes. Restore points depend on old objects",
+      advice:
+        "Remove the rule, or limit it to other prefixes. Restore points depend on old objects",
     }));
   if (lifecycle === null) findings.push(unreadable("lifecycle rules", "GetLifecycleConfiguration"));
   else if (!covering.some((rule) => rule.includes("<AbortIncompleteMultipartUpload"))) {

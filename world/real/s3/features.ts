@@ -14,7 +14,7 @@
 
 import type { Clock } from "../../clock.ts";
 import { isObjectStoreError } from "../../object_store.ts";
-import { type S3Response, type S3Client, S3Error, type S3Request } from "./client.ts";
+import { type S3Client, S3Error, type S3Request, type S3Response } from "./client.ts";
 import type { Encryption } from "./settings.ts";
 import { textIn } from "./xml.ts";
 

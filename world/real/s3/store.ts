@@ -20,7 +20,7 @@ import {
   type StoreFinding,
 } from "../../object_store.ts";
 import { ARCHIVES, harmfulRules, reviewBucket, reviewFeatures } from "./bucket_review.ts";
-import { encodeKey, type S3Response, S3Client, type S3ClientParts, S3Error } from "./client.ts";
+import { encodeKey, S3Client, type S3ClientParts, S3Error, type S3Response } from "./client.ts";
 import { Deleter } from "./deleter.ts";
 import { encryptionHeaders, StoreFeatures } from "./features.ts";
 import { Uploader, type UploadParts } from "./uploader.ts";
@@ -76,7 +76,8 @@ export class S3Store implements ObjectStore {
       },
     );
     if (response === null) return await this.#getOutside(name, range);
-    const [, first, all] = /(\d+)-\d+\/(\d+)/.exec(response.headers.get("content-range") ?? "") ?? [];
+    const [, first, all] = /(\d+)-\d+\/(\d+)/.exec(response.headers.get("content-range") ?? "") ??
+      [];
     // A server may ignore the range and send the entire object.
     const lengthBytes = Number(all ?? response.bytes.length);
     const { start, end } = resolveRange(range, { name, lengthBytes });

@@ -199,7 +199,9 @@ export class Backup {
     const whole = restorePoints.findLast(({ isWhole }) => isWhole);
     throw new RestoreError(
       "the latest restore point is partial: some partitions were unresponsive and are stale, so " +
-        `transactions may be restored incompletely. Choose the latest, --at ${isoText(found.timeMs)}` +
+        `transactions may be restored incompletely. Choose the latest, --at ${
+          isoText(found.timeMs)
+        }` +
         (whole === undefined ? "" : `, or the last complete one, --at ${isoText(whole.timeMs)}`),
     );
   }

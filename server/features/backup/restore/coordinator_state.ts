@@ -114,5 +114,7 @@ function restoredMove(
   }
   const end = endOf(partition);
   // ⛔ Rule 10. A committed offset beyond the end would skip new messages.
-  return end === null ? null : { groupId, partition, offset: Math.min(offset, end), commitMetadata: renewed };
+  return end === null
+    ? null
+    : { groupId, partition, offset: Math.min(offset, end), commitMetadata: renewed };
 }

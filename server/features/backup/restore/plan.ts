@@ -8,10 +8,14 @@ import { RecordReader } from "../../../../storage/mod.ts";
 import { MalformedError } from "../../../../world/mod.ts";
 import { type ListedRestorePoint, readRestorePoint, readStateBefore } from "../restore_point.ts";
 import { mustBeValidState } from "../restore_point_checks.ts";
-import type { SurveyedEnd, RestorePoint, RestorePointPartition } from "../restore_point_types.ts";
+import type { RestorePoint, RestorePointPartition, SurveyedEnd } from "../restore_point_types.ts";
 import { segmentIdOf } from "../names.ts";
 import { transactionNumber } from "../../../common/mod.ts";
-import { decodeOffsetRecord, INTERNAL_OFFSETS_TOPIC, OffsetTable } from "../../groups/offsets/mod.ts";
+import {
+  decodeOffsetRecord,
+  INTERNAL_OFFSETS_TOPIC,
+  OffsetTable,
+} from "../../groups/offsets/mod.ts";
 import { messagesOf } from "../../../records/mod.ts";
 import {
   type Change,
@@ -180,9 +184,14 @@ async function readMetadata(
   const restorePoint = await readRestorePoint(backup, name);
   // Compare the times, so that a renamed old restore point cannot pose as the latest.
   if (restorePoint.timeMs !== timeMs) {
-    throw new MalformedError(`The object ${name} is the restore point of ${isoText(restorePoint.timeMs)}.`);
+    throw new MalformedError(
+      `The object ${name} is the restore point of ${isoText(restorePoint.timeMs)}.`,
+    );
   }
-  return { restorePoint, state: await readStateBefore(backup, { folder: backup.clusterId, restorePoint }) };
+  return {
+    restorePoint,
+    state: await readStateBefore(backup, { folder: backup.clusterId, restorePoint }),
+  };
 }
 
 /** Segment metadata observed during the backup cycle. Both maps use {@link keyOf}. */
@@ -277,7 +286,10 @@ function keepOnly(state: MetadataState, topic: string): void {
 }
 
 /** Returns each partition's highest segment number in the backup, which clients may have seen as a leader epoch. */
-async function newestSegments(backup: Backup, restorePoint: RestorePoint): Promise<Map<string, number>> {
+async function newestSegments(
+  backup: Backup,
+  restorePoint: RestorePoint,
+): Promise<Map<string, number>> {
   const { name, timeMs } = backup.restorePoints.at(-1)!;
   // Ignore errors. A corrupt latest restore point may be the reason for `--at`.
   const newest = timeMs === restorePoint.timeMs
@@ -380,7 +392,9 @@ async function readCoordinator(
   for (const wanted of all) {
     const isWhole = await records.readAroundGaps(wanted, (_, { bytes, firstOffset }) => {
       const some = { bytes, firstOffset: wanted.id.baseOffset + firstOffset };
-      for (const message of messagesOf(some)) table.apply(decodeOffsetRecord(message), message.offset);
+      for (const message of messagesOf(some)) {
+        table.apply(decodeOffsetRecord(message), message.offset);
+      }
     });
     if (!isWhole) lostOffsetsSegments++;
   }
@@ -404,7 +418,12 @@ async function truncateUnknownCommits(
     return wantedOf(planned).filter(({ id }) => id.segment >= first.segment).map((wanted) => {
       const position = wanted.id.segment === first.segment ? first.position : 0;
       // `step` is set while the previous record commits an unknown transaction. `cut` is set when its marker follows.
-      return { ...wanted, position, step: null as SurveyedEnd | null, cut: null as SurveyedEnd | null };
+      return {
+        ...wanted,
+        position,
+        step: null as SurveyedEnd | null,
+        cut: null as SurveyedEnd | null,
+      };
     });
   });
   await records.read(late, (wanted, { bytes, firstOffset: offset, firstPosition: position }) => {

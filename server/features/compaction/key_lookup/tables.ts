@@ -257,7 +257,9 @@ export class Tables {
     const { clock, routes } = this.#parts;
     const { topic } = await routes.mustFindPartition(name);
     if (!isCompacted(topic)) {
-      throw new RejectedError(`key lookup needs a compacted topic: set cleanup.policy=compact on ${name}`);
+      throw new RejectedError(
+        `key lookup needs a compacted topic: set cleanup.policy=compact on ${name}`,
+      );
     }
     const table = this.#cache.acquire({ name, topicId: routes.topicIds.of(topic) }, users);
     if (table.rejection !== null) throw table.rejection.error;

@@ -88,13 +88,20 @@ export function encodeOffsetKey({ groupId, partition }: OffsetRecordKey): Uint8A
 }
 
 /** Encodes the value of a committed offset or a group. Returns `null` for a tombstone. */
-export function encodeOffsetValue({ commitMetadata, offset, storedAt }: OffsetCommit, owner: string): Uint8Array | null {
+export function encodeOffsetValue(
+  { commitMetadata, offset, storedAt }: OffsetCommit,
+  owner: string,
+): Uint8Array | null {
   if (offset === null) return null;
   const flags = (commitMetadata === null ? 0 : HAS_COMMIT_METADATA) |
     (storedAt === undefined ? 0 : IS_FROM_TRANSACTION);
   const writer = new ByteWriter().u8(flags).string(owner).u64(offset);
   if (storedAt !== undefined) writer.u64(storedAt);
-  if (commitMetadata !== null) writer.u32(commitMetadata.leaderEpoch + 1).u64(commitMetadata.committedMs).string(commitMetadata.metadata);
+  if (commitMetadata !== null) {
+    writer.u32(commitMetadata.leaderEpoch + 1).u64(commitMetadata.committedMs).string(
+      commitMetadata.metadata,
+    );
+  }
   return writer.view;
 }
 

@@ -197,7 +197,12 @@ function idOf({ topicEpoch, name }: PartitionIdentity): string {
 /** Returns the memory that a committed offset uses in its owner's share. */
 export function bytesOf(
   groupId: string,
-  { commitMetadata, offset }: Pick<OffsetCommit, "commitMetadata" | "offset"> = { commitMetadata: null, offset: null },
+  { commitMetadata, offset }: Pick<OffsetCommit, "commitMetadata" | "offset"> = {
+    commitMetadata: null,
+    offset: null,
+  },
 ): number {
-  return offset === null ? 0 : OFFSET_BYTES + groupId.length + (commitMetadata?.metadata.length ?? 0);
+  return offset === null
+    ? 0
+    : OFFSET_BYTES + groupId.length + (commitMetadata?.metadata.length ?? 0);
 }

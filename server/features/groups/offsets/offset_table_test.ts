@@ -4,7 +4,7 @@ import { type KeyedMessage, keyedMessagesOf } from "../../../../tests/helpers/ke
 import { crc32cByTables } from "../../../../storage/mod.ts";
 import { ValueBatches } from "../../../records/mod.ts";
 import { decodeOffsetRecord, GROUP_STATE } from "./offset_record.ts";
-import { OffsetTable, OFFSET_BYTES } from "./offset_table.ts";
+import { OFFSET_BYTES, OffsetTable } from "./offset_table.ts";
 import { OffsetAppend } from "./offset_writer.ts";
 
 /** Two epochs of one topic, whose records arrive in any order. */
@@ -81,7 +81,9 @@ Deno.test("OffsetTable has the latest record of each key, wherever it resumes in
 Deno.test("OffsetTable tracks each owner's memory usage for any sequence of records", () => {
   fc.assert(fc.property(steps, (steps) => {
     const table = new OffsetTable();
-    for (const message of written(steps).log) table.apply(decodeOffsetRecord(message), message.offset);
+    for (const message of written(steps).log) {
+      table.apply(decodeOffsetRecord(message), message.offset);
+    }
     const byOwner = new Map<string, number>();
     for (const { groupId, commitMetadata } of table.entries()) {
       const { owner } = table.names.get(groupId)!;

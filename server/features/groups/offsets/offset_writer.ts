@@ -76,7 +76,10 @@ export class OffsetWriter {
     };
     this.#log = log;
     this.#table = table;
-    log.addState({ load: () => this.#resetPending(table.end), release: () => this.#unapplied = [] });
+    log.addState({
+      load: () => this.#resetPending(table.end),
+      release: () => this.#unapplied = [],
+    });
   }
 
   /** Starts an append. ⛔ Pass it to {@link append} in the same event loop turn. */
@@ -101,11 +104,15 @@ export class OffsetWriter {
       await committed;
     } catch (error) {
       // An append with an unknown outcome stays in the list, because it is committed if a later one is.
-      if (isRejection(error) && unapplied.includes(append)) unapplied.splice(unapplied.indexOf(append), 1);
+      if (isRejection(error) && unapplied.includes(append)) {
+        unapplied.splice(unapplied.indexOf(append), 1);
+      }
       throw error;
     }
     // The table may be ahead after a refresh, or behind during a reload.
-    while (unapplied.length > 0 && unapplied[0]!.end <= append.end && unapplied[0]!.start <= table.end) {
+    while (
+      unapplied.length > 0 && unapplied[0]!.end <= append.end && unapplied[0]!.start <= table.end
+    ) {
       const { end, records, start } = unapplied.shift()!;
       while (table.end < end) table.apply(records[table.end - start]!, table.end);
       table.checkedSegment = Math.max(table.checkedSegment, segment);
@@ -113,7 +120,10 @@ export class OffsetWriter {
   }
 
   /** Appends commits atomically. */
-  appendCommits(commits: readonly OffsetCommit[], { owner, quotaOwner }: Accounting): Promise<void> {
+  appendCommits(
+    commits: readonly OffsetCommit[],
+    { owner, quotaOwner }: Accounting,
+  ): Promise<void> {
     const append = this.begin(quotaOwner);
     for (const commit of commits) append.commit(commit, owner);
     return this.append(append);
@@ -146,12 +156,20 @@ export class OffsetWriter {
   }
 
   /** Whether the commit has no effect, both now and after any open transaction completes. */
-  #isRedundant(commit: OffsetCommit, { append, owner }: { append: OffsetAppend; owner: string }): boolean {
+  #isRedundant(
+    commit: OffsetCommit,
+    { append, owner }: { append: OffsetAppend; owner: string },
+  ): boolean {
     const { groupId, commitMetadata, offset, partition } = commit, table = this.#table;
     const known = table.offsetOf(partition, groupId);
     // A commit without metadata has no timestamp, so it is always written.
-    if (known?.offset !== offset || known.commitMetadata === null || commitMetadata === null) return false;
-    if (known.commitMetadata.metadata !== commitMetadata.metadata || known.commitMetadata.leaderEpoch !== commitMetadata.leaderEpoch) {
+    if (known?.offset !== offset || known.commitMetadata === null || commitMetadata === null) {
+      return false;
+    }
+    if (
+      known.commitMetadata.metadata !== commitMetadata.metadata ||
+      known.commitMetadata.leaderEpoch !== commitMetadata.leaderEpoch
+    ) {
       return false;
     }
     const ageMs = commitMetadata.committedMs - known.commitMetadata.committedMs;
@@ -245,7 +263,9 @@ export class OffsetAppend {
 
   /** Adds a tombstone for an offset that was found in the table, unless it has been committed again since. */
   delete(found: StoredOffset): void {
-    if (this.#storedAt(found) === found.storedAt) this.commit({ ...found, offset: null, commitMetadata: null });
+    if (this.#storedAt(found) === found.storedAt) {
+      this.commit({ ...found, offset: null, commitMetadata: null });
+    }
   }
 
   /** Adds the state of a transactional id, or its tombstone if `state` is `null`. */

@@ -351,7 +351,8 @@ Deno.test("OffsetFetch answers for a topic with very many partitions without hol
   const client = new TestClient(broker);
   const names = Array.from({ length: 30_000 }, (_, index) => `t/${index + 1}`);
   const position = { offset: 7, commitMetadata: null };
-  broker.groups.fetchOffsets = () => Promise.resolve(new Map(names.map((name) => [name, position])));
+  broker.groups.fetchOffsets = () =>
+    Promise.resolve(new Map(names.map((name) => [name, position])));
   // Copying the list for each partition would take half a minute.
   const { topics: [topic] } = await client.ask("OffsetFetch", 7, { groupId: "g", topics: null });
   assert.equal(topic!.partitions.length, names.length);

@@ -9,7 +9,11 @@
  */
 
 import { concatBytes } from "../../../../world/mod.ts";
-import { decodeOffsetRecord, GROUP_STATE, type OffsetCommit } from "../../../features/groups/offsets/mod.ts";
+import {
+  decodeOffsetRecord,
+  GROUP_STATE,
+  type OffsetCommit,
+} from "../../../features/groups/offsets/mod.ts";
 import type { SavedClassic, SavedConsumers } from "../../../features/groups/mod.ts";
 import {
   BatchWriter,
